@@ -18,8 +18,9 @@ import time
 from chaos.harness.files import write_results
 from chaos.harness.wait import wait_until
 from chaos.kubernetes.bulk_instances import INSTANCE_COUNT, BulkInstances, create_instance
-from chaos.kubernetes.chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, install_standalone
+from chaos.kubernetes.chart import ROUTE, control_plane, gateway_address, install_standalone
 from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_bench.scale import process_tree
 from chaos.kubernetes.cluster import WAIT_TIMEOUT_SECONDS, Clusters, enter_namespaces, prepare
 
 ROUTE_CHANGES, INSTANCE_STARTS, IDLE_SECONDS = 30, 5, 60
@@ -161,7 +162,7 @@ class RestClient:
     """A client for the global control plane's REST API, which is reachable only inside its pod."""
 
     def __init__(self, cluster):
-        pod = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
+        pod = control_plane(cluster)
         self.pod_pid = pod.sandbox_pid()
         container = pod.container("global")
         ca_cert = container.exec(["cat", "/data/.local/share/torii/global/node/ca.crt"])
@@ -270,7 +271,7 @@ def measure_idle_cost(cluster):
     before = request_count()
     time.sleep(IDLE_SECONDS)
     requests = request_count() - before
-    pod = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
+    pod = control_plane(cluster)
     # PSS splits shared pages, such as the code of a shared binary, between the processes that map them.
     memory = {container.name: round(memory_kib(container, "Pss") / 1024, 1) for container in pod.containers}
     # Anonymous memory excludes code, which is larger in test builds.
@@ -286,9 +287,9 @@ def measure_idle_cost(cluster):
 
 
 def memory_kib(container, field):
-    """Returns a field of `smaps_rollup` for the container's process, in KiB."""
-    rollup = (container.proc() / "smaps_rollup").read_text()
-    return next(int(line.split()[1]) for line in rollup.splitlines() if line.startswith(f"{field}:"))
+    """Returns the sum of a field of `smaps_rollup` for the container's processes, in KiB."""
+    lines = [line for process in process_tree(container.proc()) for line in (process / "smaps_rollup").read_text().splitlines()]
+    return sum(int(line.split()[1]) for line in lines if line.startswith(f"{field}:"))
 
 
 if __name__ == "__main__":

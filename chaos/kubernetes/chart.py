@@ -7,6 +7,7 @@ import pathlib
 from chaos.harness import observations
 from chaos.harness.files import REPO_ROOT
 from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.pod import Pod
 from chaos.kubernetes.registry import PUBLIC
 
 OBJECTS = pathlib.Path(__file__).with_name("objects.yaml").read_text()
@@ -75,10 +76,36 @@ def is_pod_ready(cluster, pod, namespace=SYSTEM_NAMESPACE):
     return cluster.condition(f"/api/v1/namespaces/{namespace}/pods/{pod}", "Ready")[0] == "True"
 
 
+def control_plane(cluster):
+    """Returns the active pod of a Deployment, or the first of a StatefulSet. Raises `LookupError` during a takeover."""
+    pods = cluster.node.pods(SYSTEM_NAMESPACE, "torii-control-plane")
+    found = [pod for pod in pods if "torii.io/active" in pod.meta["labels"] or pod.name == "torii-control-plane-0"]
+    if len(found) != 1:
+        raise LookupError(f"{len(found)} control plane pods are active")
+    return found[0]
+
+
+def wait_for_control_plane(cluster):
+    """Waits until all pods of the control plane are ready, and none is being replaced."""
+
+    def is_ready():
+        pods = cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/pods?labelSelector=app%3Dtorii-control-plane")["items"]
+        return control_plane(cluster) and all("deletionTimestamp" not in pod["metadata"] and Pod(cluster.node, pod).is_ready() for pod in pods)
+
+    cluster.wait_until("the control plane is ready", is_ready)
+
+
+def replace_control_plane(cluster):
+    """Deletes the active pod, and waits until the standby has taken over."""
+    cluster.kubectl(f"delete pod -n {SYSTEM_NAMESPACE} {control_plane(cluster).name}")
+    wait_for_control_plane(cluster)
+
+
 @observations.recorded
-def torii(cluster, arguments, container="global", pod="torii-control-plane-0"):
+def torii(cluster, arguments, container="global", pod=None):
     """Runs `torii` in a control plane pod, like `kubectl exec`, and returns its output."""
-    return cluster.node.pod(SYSTEM_NAMESPACE, pod).container(container).exec(["torii", *arguments.split()])
+    found = cluster.node.pod(SYSTEM_NAMESPACE, pod) if pod else control_plane(cluster)
+    return found.container(container).exec(["torii", *arguments.split()])
 
 
 def wait_until_saved(cluster, role, file):
@@ -109,7 +136,7 @@ def install_standalone(cluster, *values, **options):
 
 def start_gateway(cluster):
     """Applies the shared objects to a new installation, and waits until the gateway reaches the backend."""
-    cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, "torii-control-plane-0"))
+    wait_for_control_plane(cluster)
     apply_when_available(cluster, f"{MESH}---\n{OBJECTS}")
     cluster.wait_until("the gateway responds", lambda: http_get(gateway_address(cluster)) == "first")
 

@@ -127,6 +127,14 @@ class Cluster:
         node = self.workers[f"node{number}"] = Node(self, f"node{number}", addresses)
         node.start()
 
+    def replace(self, name):
+        """Replaces a crashed node with an empty one of the same name, as a cloud does."""
+        self.kubectl(f"delete node {name}")
+        # Kubernetes deletes the pods of a missing node after about a minute.
+        self.wait_until("its pods are gone", lambda: not self.api.get(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")["items"], quiet=True)
+        shutil.rmtree(self.workers[name].dir / "lib")
+        self.boot(int(name.removeprefix("node")))
+
     def spawn(self, program, *flags):
         self.node.spawn(program, *flags)
 

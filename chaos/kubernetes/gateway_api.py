@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 
 from chaos.harness.files import REPO_ROOT, code_blocks
-from chaos.kubernetes.chart import install, is_pod_ready
+from chaos.kubernetes.chart import install, wait_for_control_plane
 from chaos.kubernetes.cluster import TEST_DIR
 from chaos.kubernetes.registry import PUBLIC
 
@@ -43,14 +43,18 @@ def run_after_quickstart(cluster, blocks):
     return cluster.run_command(["bash", "-euxc", "".join([f"REGISTRY={PUBLIC}/test\n", *quickstart, *blocks])]).stdout
 
 
-def install_with_gateway_api(cluster, *values, has_defaults=False, **options):
-    """Installs the CRDs and the chart, without any mesh configuration, and returns the cluster."""
+def install_gateway_api(cluster):
     cluster.kubectl(["apply", "--server-side", "-f", download("crds")])
     cluster.kubectl("wait --for=condition=Established crds --all --timeout=5m")
+
+
+def install_with_gateway_api(cluster, *values, has_defaults=False, **options):
+    """Installs the CRDs and the chart, without any mesh configuration, and returns the cluster."""
+    install_gateway_api(cluster)
     # With the default request, a node with two CPUs has no room for all gateways that are running or draining.
     requests = [] if has_defaults else ["dataPlane.sidecarContainer.resources.requests.cpu=10m"]
     install(cluster, *requests, *values, **options)
-    cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, "torii-control-plane-0"))
+    wait_for_control_plane(cluster)
     cluster.wait_until(
         "the class is accepted",
         lambda: cluster.condition(f"{GATEWAY_API}/gatewayclasses/torii", "Accepted")[0] == "True",

@@ -1,5 +1,6 @@
 """A Kubernetes node: kubelet, containerd, runc, a CNI bridge, kube-proxy and CoreDNS, in their own namespaces."""
 
+import contextlib
 import json
 import pathlib
 import subprocess
@@ -91,6 +92,20 @@ class Node:
         subprocess.run(["ip", "link", "delete", self.network.name], check=True)
         self.namespaces.kill()
         self.namespaces.wait()
+
+    @contextlib.contextmanager
+    def cut_off(self, others):
+        """Drops the packets between this node and `others`: the `api` server, the `peers` among the nodes, or `all`."""
+        link, cluster = self.network.name, self.cluster.network.name
+        rules = {
+            "api": [f"iifname {link} tcp dport 6443", f"oifname {link} tcp sport 6443"],
+            "peers": [f'iifname {link} oifname "{cluster}-*"', f'oifname {link} iifname "{cluster}-*"'],
+            "all": [f"iifname {link}", f"oifname {link}"],
+        }[others]
+        chain = "".join(f"{rule} drop; " for rule in rules)
+        subprocess.run(["nft", f"table inet partition {{ chain forward {{ type filter hook forward priority -10; {chain}}}; }}"], check=True)
+        yield
+        subprocess.run(["nft", "delete table inet partition"], check=True)
 
     def start_containerd(self):
         for name, port in registry.PORTS.items():

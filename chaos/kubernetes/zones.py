@@ -3,6 +3,8 @@
 import collections
 import shlex
 
+import pytest
+
 from chaos.harness.files import REPO_ROOT, code_blocks
 from chaos.kubernetes.chart import (
     APPLICATION,
@@ -15,14 +17,17 @@ from chaos.kubernetes.chart import (
     apply_when_available,
     gateway_address,
     helm_settings,
+    install,
     is_pod_ready,
     torii,
+    wait_for_control_plane,
 )
 from chaos.kubernetes.clients import http_get
-from chaos.kubernetes.gateway_api import download
+from chaos.kubernetes.gateway_api import install_gateway_api
 from chaos.kubernetes.network import DualStackNetwork
 
 PODS = [f"torii-control-plane-{number}" for number in range(3)]
+GLOBAL_NAMESPACE = "torii-global"
 # The gateway runs in `east`, and its backend in `west`.
 Zones = collections.namedtuple("Zones", "global_cluster east west")
 
@@ -37,7 +42,7 @@ def install_zones(clusters, replicated, with_mesh_traffic=True):
     run_script(global_cluster, documented("mode=global"), f"controlPlane.replicas={len(global_pods)}", SHARED_NODES)
     east, west = clusters.start(network_type=DualStackNetwork), clusters.start()
     for pod in global_pods:
-        status = documented("-c global -- torii status").replace(PODS[0], pod)
+        status = documented("-c global -- torii status").replace("service/torii-control-plane", pod)
         run_script(global_cluster, status)
     global_address = run_script(global_cluster, documented("GLOBAL=") + 'echo "$GLOBAL"').strip()
     apply_when_available(global_cluster, "---\n".join([MESH, GATEWAY, ROUTE] if with_mesh_traffic else [MESH]))
@@ -68,8 +73,7 @@ def install_one_zone(clusters):
     """Installs Gateway API, one global node, and only the zone east, which has a MeshGateway and its backend."""
     global_cluster, east = clusters.start(), clusters.start()
     for cluster in (global_cluster, east):
-        cluster.kubectl(["apply", "--server-side", "-f", download("crds")])
-        cluster.kubectl("wait --for=condition=Established crds --all --timeout=5m")
+        install_gateway_api(cluster)
     run_script(global_cluster, documented("mode=global"), "controlPlane.replicas=1")
     run_script(global_cluster, documented("-c global -- torii status"))
     global_address = run_script(global_cluster, documented("GLOBAL=") + 'echo "$GLOBAL"').strip()
@@ -82,13 +86,31 @@ def install_one_zone(clusters):
     return Zones(global_cluster, east, None)
 
 
+def install_shared(cluster, *zone_values):
+    """Installs a global control plane and the zone east in one cluster."""
+    settings = helm_settings(["mode=global", "sharedCluster=true"])
+    cluster.helm("install", "torii-global", REPO_ROOT / "deploy/helm/torii", "--namespace", GLOBAL_NAMESPACE, "--create-namespace", "--wait", *settings)
+    cluster.kubectl(f"create namespace {SYSTEM_NAMESPACE}")
+    for name, key, command in (("global-ca", "ca.crt", "global ca --bundle"), ("zone-token", "token", "generate zone-token --zone east")):
+        value = cluster.kubectl(f"exec -n {GLOBAL_NAMESPACE} {PODS[0]} -c global -- torii {command}").stdout
+        cluster.kubectl(["create", "secret", "generic", name, "-n", SYSTEM_NAMESPACE, f"--from-literal={key}={value}"])
+    values = (
+        *("mode=zone", "controlPlane.zone=east", f"controlPlane.kdsGlobalAddress=grpcs://torii-global-zone-sync.{GLOBAL_NAMESPACE}:5685"),
+        *("controlPlane.zoneToken.secretName=zone-token", "controlPlane.tls.kdsZoneClient.secretName=global-ca", *zone_values),
+    )
+    with pytest.raises(AssertionError, match="Set sharedCluster=true"):
+        install(cluster, *values)
+    install(cluster, *values, "sharedCluster=true", flags=["--wait"])
+    wait_for_control_plane(cluster)
+
+
 def install_zone(global_cluster, zone, name, global_address, replicas, *values):
     """Installs a zone control plane with an ingress and an egress, and connects it to the global control plane."""
     run_script(global_cluster, documented("global ca --bundle").replace("east", name))
     token = torii(global_cluster, f"generate zone-token --zone {name} --scope egress")
     run_script(
         zone,
-        f"GLOBAL={global_address}\n" + documented("mode=zone").replace("east", name),
+        f"GLOBAL={global_address}\n" + documented("helm install torii deploy/helm/torii --namespace torii-system \\\n  --set mode=zone").replace("east", name),
         "egress.enabled=true",
         "egress.tokenSecretName=egress-token",
         f"controlPlane.replicas={replicas}",

@@ -66,8 +66,9 @@ class Kubernetes(Deployment):
         return [Pod(self.cluster.node, item) for item in self.get(f"/api/v1/namespaces/{namespace}/pods")["items"]]
 
     def pod(self, name):
-        """Returns the running pod of the `gateway`, or else of the control plane."""
-        return next((pod for pod in self.pods(name) if pod.status["phase"] == "Running" and "deletionTimestamp" not in pod.meta), None)
+        """Returns the running pod of the `gateway`, or else the active one of the control plane."""
+        pods = [pod for pod in self.pods(name) if name == "gateway" or "torii.io/active" in pod.meta["labels"]]
+        return next((pod for pod in pods if pod.status["phase"] == "Running" and "deletionTimestamp" not in pod.meta), None)
 
     def supervise(self):
         """Follows the control plane to a new pod."""

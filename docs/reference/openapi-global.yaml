@@ -18490,9 +18490,11 @@ paths:
       tags:
       - Maintenance
       summary: >-
-        Records which node or availability zone of Kubernetes holds the quorum of the
-        control plane.
-      description: Status shows the text as a warning, until an empty string clears it.
+        Records which node or availability zone of Kubernetes holds a quorum, or all
+        pods of a gateway.
+      description: >-
+        Status shows each line of the text as a warning, until an empty string clears
+        it.
       operationId: putPlacementWarning
       requestBody:
         content:

@@ -316,7 +316,7 @@ impl StatusSource for GlobalRouteState {
         problems
             .extend(schedules.filter_map(|node| last_backup::schedule_problem(&view, &node.name)));
         problems.extend(last_backup::recovery_problem(&view));
-        problems.extend(placement::problem(&view));
+        problems.extend(placement::problems(&view));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
         let kuma: Vec<_> = zones

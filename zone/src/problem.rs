@@ -35,9 +35,10 @@ pub(crate) fn storage_problems(zone: &str, store: &Store) -> Vec<Problem> {
     let disk = problems::disk_problem(*store.disk().borrow());
     let backup = last_backup::recovery_problem(&store.view());
     let mut all = Vec::new();
-    for found in [disk, backup, placement::problem(&store.view())]
+    for found in disk
         .into_iter()
-        .flatten()
+        .chain(backup)
+        .chain(placement::problems(&store.view()))
     {
         let severity = if found.is_error() {
             Severity::Error

@@ -5,8 +5,8 @@ import threading
 import time
 
 from chaos.kubernetes import gateway_api
-from chaos.kubernetes.chart import SYSTEM_NAMESPACE, is_pod_ready
-from chaos.kubernetes.gateway_bench.setup import CONTROL_PLANE_POD, GatewayClient, routes_path, rule, scaled
+from chaos.kubernetes.chart import control_plane, replace_control_plane, wait_for_control_plane
+from chaos.kubernetes.gateway_bench.setup import GatewayClient, routes_path, rule, scaled
 
 REQUEST_INTERVAL_SECONDS = 0.005
 ROUTE_CHANGES, CHANGE_INTERVAL_SECONDS = 20, 0.2
@@ -73,14 +73,14 @@ def measure_rollout(bench):
 def measure_restarts(bench):
     """Kills each container of the control plane, and then replaces its pod. A restart ends when a new route is served."""
     cluster, seconds, writes = bench.cluster, {}, bench.writes()
-    containers = cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).containers
-    restarts = {container.name: container.crash for container in containers}
-    restarts["pod"] = lambda: cluster.kubectl(f"delete pod --namespace {SYSTEM_NAMESPACE} {CONTROL_PLANE_POD}")
+    crash = lambda name: lambda: control_plane(cluster).container(name).crash()
+    restarts = {name: crash(name) for name in ("global", "zone", "kube")}
+    restarts["pod"] = lambda: replace_control_plane(cluster)
     with Traffic(bench, "steady") as traffic:
         for name, restart in restarts.items():
             restart()
             start = time.monotonic()
             bench.serve(f"after-{name}", "backend")
             seconds[name] = round(time.monotonic() - start, 1)
-            cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, CONTROL_PLANE_POD))
+            wait_for_control_plane(cluster)
     return traffic.results("restart") | {"restart_s": seconds, "restart_api_writes": bench.writes() - writes}

@@ -5,9 +5,8 @@ import pathlib
 import time
 
 from chaos.kubernetes import gateway_api, simulated_node
-from chaos.kubernetes.chart import SYSTEM_NAMESPACE
+from chaos.kubernetes.chart import control_plane
 from chaos.kubernetes.gateway_bench.setup import (
-    CONTROL_PLANE_POD,
     GatewayClient,
     http_route,
     in_parallel,
@@ -32,8 +31,7 @@ def measure_scale(bench):
     cluster.wait_until(f"{total} routes are attached", lambda: bench.attached_routes() == before + total)
     wait_for_statuses(bench)
 
-    control_plane = cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD)
-    processes = {container.name: process_tree(container.proc()) for container in control_plane.containers}
+    processes = {container.name: process_tree(container.proc()) for container in control_plane(cluster).containers}
     # The target is for a zone. The global control plane of a standalone installation is reported beside it.
     zone = [process for name, tree in processes.items() if name != "global" for process in tree]
     start, cpu_before = time.monotonic(), cpu_seconds(zone)

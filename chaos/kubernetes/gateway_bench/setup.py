@@ -11,7 +11,6 @@ from chaos.kubernetes.chart import SYSTEM_NAMESPACE
 from chaos.kubernetes.gateway_api import GATEWAY_API
 
 SCALE = float(os.environ.get("TORII_BENCH_SCALE", 1))
-CONTROL_PLANE_POD = "torii-control-plane-0"
 ALL_NAMESPACES = {"namespaces": {"from": "All"}}
 AUDIT_POLICY = f"""apiVersion: audit.k8s.io/v1
 kind: Policy

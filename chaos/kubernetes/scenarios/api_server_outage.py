@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from chaos.kubernetes.chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition
+from chaos.kubernetes.chart import ROUTE, control_plane, gateway_address, ready_condition
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 OUTAGE_SECONDS = 60
@@ -13,13 +13,13 @@ OUTAGE_SECONDS = 60
 @pytest.mark.group("faults", order=2)
 def test_api_server_outage(cluster):
     address = gateway_address(cluster)
-    control_plane = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
+    active = control_plane(cluster)
     route = ROUTE.replace("edge-gateway-route", "after-outage").replace("value: /", "value: /after-outage")
     with BackgroundTraffic(address):
         cluster.stop_api_server()
         time.sleep(OUTAGE_SECONDS / 2)
         # A `torii-kube` that starts during the outage must wait for the API server.
-        control_plane.container("kube").crash()
+        active.container("kube").crash()
         time.sleep(OUTAGE_SECONDS / 2)
         cluster.start_api_server()
         cluster.kubectl("apply -f -", route)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from chaos.kubernetes.chart import INSTANCE, ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition, torii
+from chaos.kubernetes.chart import INSTANCE, ROUTE, control_plane, gateway_address, ready_condition, torii, wait_for_control_plane
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 # The objects that the controller creates for an instance, in order.
@@ -15,25 +15,26 @@ STEPS = [
 
 @pytest.mark.group("faults", order=4)
 def test_control_plane_crash(cluster):
-    control_plane = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
     address = gateway_address(cluster)
     with BackgroundTraffic(address):
         for number, step in enumerate(STEPS):
+            wait_for_control_plane(cluster)
             name = f"step-{number}"
             cluster.kubectl("apply -f -", INSTANCE.replace("  name: edge-gateway", f"  name: {name}"))
             cluster.wait_until(
                 f"step {number + 1} of {len(STEPS)} is done", lambda: cluster.api.get(step.format(name)), interval=0
             )
-            control_plane.container("kube").crash()
+            control_plane(cluster).container("kube").crash()
             cluster.wait_until(
                 "the restarted torii-kube completes the instance", lambda: ready_condition(cluster, name)[0] == "True"
             )
         for container in ("global", "zone", "kube"):
+            wait_for_control_plane(cluster)
             route = ROUTE.replace("edge-gateway-route", f"after-{container}").replace(
                 "value: /", f"value: /{container}"
             )
             cluster.kubectl("apply -f -", route)
-            control_plane.container(container).crash()
+            control_plane(cluster).container(container).crash()
             cluster.wait_until(
                 f"a route written before the {container} container crashed is served",
                 lambda: http_get(address, f"/{container}") == "first",

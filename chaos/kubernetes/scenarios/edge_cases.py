@@ -11,11 +11,13 @@ from chaos.kubernetes.chart import (
     INSTANCE,
     KUMA_API,
     ROUTE,
-    SYSTEM_NAMESPACE,
+    control_plane,
     gateway_address,
     is_pod_ready,
     ready_condition,
+    replace_control_plane,
     torii,
+    wait_for_control_plane,
 )
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
@@ -23,7 +25,6 @@ OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 CRD_PATH = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/meshgatewayinstances.kuma.io"
 DEPLOYMENT_PATH = "/apis/apps/v1/namespaces/default/deployments/edge-gateway"
 SERVICE_PATH = "/api/v1/namespaces/default/services/edge-gateway"
-CONTROL_PLANE_POD = "torii-control-plane-0"
 DATA_DIR = "/data/.local/share/torii"
 # An application that runs outside the cluster.
 DATAPLANE = """
@@ -135,7 +136,7 @@ def check_object_from_older_crd(cluster):
     )
     cluster.api.merge_patch(CRD_PATH, {"spec": {"versions": [version]}})
     # After a restart, `torii-kube` receives the invalid object in its initial list.
-    cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).container("kube").crash()
+    control_plane(cluster).container("kube").crash()
     cluster.wait_until(
         "the instance reports the invalid field",
         lambda: (
@@ -213,54 +214,42 @@ def check_dataplane_object(cluster):
 
 
 def check_global_outage(cluster):
-    """While the global control plane cannot start, its pod is not ready, but the zone serves even after a restart."""
-    control_plane = cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD)
-    # All containers share the volume, and this one keeps running.
-    chmod_config = lambda mode: control_plane.container("kube").exec(
-        ["chmod", mode, f"{DATA_DIR}/global/node/cluster.yaml"]
-    )
-    chmod_config("u-r")
-    control_plane.container("global").crash()
+    """While the global control plane cannot start, its zone serves even after a restart, until the standby takes over."""
+    active = control_plane(cluster)
+    # All containers share the files, and this one keeps running.
+    active.container("kube").exec(["chmod", "u-r", f"{DATA_DIR}/global/node/cluster.yaml"])
+    active.container("global").crash()
     cluster.wait_until(
         "torii-kube is not ready without the global control plane",
-        lambda: (
-            http_get(control_plane.address, "/ready", port=5690) == "503"
-            and not is_pod_ready(cluster, CONTROL_PLANE_POD)
-        ),
+        lambda: http_get(active.address, "/ready", port=5690) == "503" and not is_pod_ready(cluster, active.name),
     )
-    control_plane.container("zone").crash()
+    active.container("zone").crash()
     (proxy,) = cluster.node.pods("default", "edge-gateway")
     proxy.containers[0].crash()
     cluster.wait_until(
         "a restarted gateway gets its configuration from the zone",
         lambda: http_get(gateway_address(cluster)) == "first",
     )
-    chmod_config("u+r")
-    cluster.wait_until("the control plane pod is ready again", lambda: is_pod_ready(cluster, CONTROL_PLANE_POD))
+    cluster.wait_until("the standby takes over", lambda: control_plane(cluster).name != active.name)
+    wait_for_control_plane(cluster)
 
 
 def check_ca_rotation(cluster):
     """`torii-kube` keeps working after a rotation replaces the CA that is in its initial context file."""
     torii(cluster, "global ca --rotate")
     # Force new TLS handshakes, because open connections do not verify the certificate again.
-    cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).container("global").crash()
+    control_plane(cluster).container("global").crash()
     assert_new_route_served(cluster, "new-ca", "torii-kube trusts the new CA")
-    token_hash = lambda: (
-        cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD)
-        .container("zone")
-        .exec(["sha256sum", f"{DATA_DIR}/zone.token"])
-    )
-    before = token_hash()
-    cluster.kubectl(f"delete pod {CONTROL_PLANE_POD} -n {SYSTEM_NAMESPACE}")
-    cluster.wait_until("the replacement pod is ready", lambda: is_pod_ready(cluster, CONTROL_PLANE_POD))
-    assert_new_route_served(cluster, "next-pod", "the replacement pod serves a new route")
-    cluster.wait_until("the zone has a new token", lambda: token_hash() != before)
+    replace_control_plane(cluster)
+    assert_new_route_served(cluster, "next-pod", "the next pod serves a new route")
 
 
 def check_user_key_rotation(cluster):
     """`torii-kube` keeps working after the key that signed its token is rotated and deleted, as documented."""
     torii(cluster, "tokens rotate user")
     torii(cluster, "delete globalsecret user-token-signing-key-1")
+    # The Secret may still have the token of the deleted key.
+    replace_control_plane(cluster)
     assert_new_route_served(cluster, "new-user-key", "a new route is served after the user key rotation")
 
 
@@ -279,7 +268,7 @@ def check_dataplane_key_rotation(cluster):
         lambda: [signing_key_serial(pod) for pod in proxies] == [new_serial, new_serial],
     )
     torii_in_zone(cluster, f"delete secret {old_key} --mesh default")
-    cluster.node.pod(SYSTEM_NAMESPACE, CONTROL_PLANE_POD).container("zone").crash()
+    control_plane(cluster).container("zone").crash()
     assert_new_route_served(cluster, "new-proxy-key", "the gateway reconnects after the old key is deleted")
     reported = lambda: json.loads(torii_in_zone(cluster, "status -o json"))["zones"][0]["proxies"]
     cluster.wait_until(

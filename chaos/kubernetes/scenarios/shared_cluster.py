@@ -5,46 +5,23 @@ import time
 
 import pytest
 
-from chaos.harness.files import REPO_ROOT
-from chaos.kubernetes.chart import KUMA_API, SHARED_NODES, SYSTEM_NAMESPACE, helm_settings, install, is_pod_ready
+from chaos.kubernetes.chart import KUMA_API, SHARED_NODES, SYSTEM_NAMESPACE
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
-from chaos.kubernetes.gateway_api import application, apply, download, gateway, programmed_address, resource, route
-from chaos.kubernetes.zones import PODS
+from chaos.kubernetes.gateway_api import application, apply, gateway, install_gateway_api, programmed_address, resource, route
+from chaos.kubernetes.zones import GLOBAL_NAMESPACE, PODS, install_shared
 
-GLOBAL_NAMESPACE = "torii-global"
-ZONE_VALUES = (
-    *("mode=zone", "controlPlane.zone=east", "controlPlane.replicas=3", SHARED_NODES),
-    f"controlPlane.kdsGlobalAddress=grpcs://torii-global-zone-sync.{GLOBAL_NAMESPACE}:5685",
-    *("controlPlane.zoneToken.secretName=zone-token", "controlPlane.tls.kdsZoneClient.secretName=global-ca"),
-    *("dataPlane.sidecarContainer.resources.requests.cpu=10m", "controlPlane.resources.requests.cpu=10m"),
-)
+SMALL_REQUESTS = "dataPlane.sidecarContainer.resources.requests.cpu=10m", "controlPlane.resources.requests.cpu=10m"
 
 
 @pytest.mark.group("shared")
 def test_shared_cluster(cluster):
-    cluster.kubectl(["apply", "--server-side", "-f", download("crds")])
-    cluster.kubectl("wait --for=condition=Established crds --all --timeout=5m")
-    install_releases(cluster)
+    install_gateway_api(cluster)
+    install_shared(cluster, "controlPlane.replicas=3", SHARED_NODES, *SMALL_REQUESTS)
     apply(cluster, *application("shop", replicas=2, shutdown_seconds=5), gateway("edge"), route("shop", {"name": "edge"}, "shop"))
     address = programmed_address(cluster, "edge")
     cluster.wait_until("the gateway responds", lambda: http_get(address, port=80) == "shop")
     check_statuses_settle(cluster)
     check_endpoints_without_quorum(cluster, address)
-
-
-def install_releases(cluster):
-    chart = REPO_ROOT / "deploy/helm/torii"
-    settings = helm_settings(["mode=global", "sharedCluster=true"])
-    cluster.helm("install", "torii-global", chart, "--namespace", GLOBAL_NAMESPACE, "--create-namespace", "--wait", *settings)
-    in_global = cluster.node.pod(GLOBAL_NAMESPACE, PODS[0]).container("global")
-    cluster.kubectl(f"create namespace {SYSTEM_NAMESPACE}")
-    for name, key, command in (("global-ca", "ca.crt", "global ca --bundle"), ("zone-token", "token", "generate zone-token --zone east")):
-        value = in_global.exec(["torii", *command.split()])
-        cluster.kubectl(["create", "secret", "generic", name, "-n", SYSTEM_NAMESPACE, f"--from-literal={key}={value}"])
-    with pytest.raises(AssertionError, match="Set sharedCluster=true"):
-        install(cluster, *ZONE_VALUES)
-    install(cluster, *ZONE_VALUES, "sharedCluster=true")
-    cluster.wait_until("the zone is ready", lambda: all(is_pod_ready(cluster, pod) for pod in PODS))
 
 
 def check_statuses_settle(cluster):

@@ -9,7 +9,7 @@ import re
 import pytest
 
 from chaos.harness.files import REPO_ROOT, code_blocks
-from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, is_pod_ready, torii
+from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, replace_control_plane, torii
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.gateway_api import GATEWAY_API
 from chaos.kubernetes.registry import PUBLIC
@@ -196,8 +196,7 @@ def check_unwatched_namespace(cluster):
 def check_revoked_namespace(cluster, address):
     """The admin of a namespace can delete the control plane's RoleBinding there, which stops no other namespace."""
     cluster.kubectl(f"delete rolebinding -n shop torii-control-plane-{SYSTEM_NAMESPACE}")
-    cluster.kubectl(f"delete pod -n {SYSTEM_NAMESPACE} torii-control-plane-0")
-    cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, "torii-control-plane-0"))
+    replace_control_plane(cluster)
     write(cluster, route("new", ["new.bank.example.com"], "bank"), team="bank")
     cluster.wait_until(
         "a new route of the other tenant is served",

@@ -30,7 +30,7 @@ def test_tutorial(cluster):
     (load,) = (block for block in code_blocks("docs/install/containers.md", "sh") if "images import" in block)
     install = next(block for block in code_blocks("docs/install/kubernetes.md", "sh") if "mode=standalone" in block)
     run_script(cluster, load + install)
-    cluster.kubectl(f"rollout status statefulset torii-control-plane -n {SYSTEM_NAMESPACE} --timeout=5m")
+    cluster.kubectl(f"rollout status deployment torii-control-plane -n {SYSTEM_NAMESPACE} --timeout=5m")
     print("  the chart's default image names match the loaded images", flush=True)
     cluster.helm("uninstall", "torii", "--namespace", SYSTEM_NAMESPACE)
     remove_installation(cluster)

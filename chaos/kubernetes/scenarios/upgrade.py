@@ -24,6 +24,7 @@ from chaos.kubernetes.chart import (
     start_client,
     start_gateway,
     torii,
+    wait_for_control_plane,
 )
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
@@ -109,22 +110,13 @@ class RouteWriter(threading.Thread):
 
 @pytest.mark.group("faults", order=1)
 def test_upgrade(cluster):
-    status = lambda: cluster.api.get(f"/apis/apps/v1/namespaces/{SYSTEM_NAMESPACE}/statefulsets/torii-control-plane")[
-        "status"
-    ]
-    old_revision = status()["currentRevision"]
     writer = RouteWriter(cluster)
     with BackgroundTraffic(gateway_address(cluster)):
         writer.start()
         install(cluster, "mode=standalone", action="upgrade")
         cluster.kubectl("delete -f -", NEW_PERMISSIONS)
-        cluster.wait_until(
-            "the new control plane is ready",
-            lambda: (
-                old_revision != status()["currentRevision"] == status()["updateRevision"]
-                and status().get("readyReplicas") == 1
-            ),
-        )
+        cluster.kubectl(f"rollout status deployment torii-control-plane -n {SYSTEM_NAMESPACE} --timeout=5m")
+        wait_for_control_plane(cluster)
         writer.stopping.set()
         writer.join()
         stored_routes = lambda: set(torii(cluster, "get meshgatewayroutes").split())

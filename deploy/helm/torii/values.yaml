@@ -1,6 +1,6 @@
-# Control plane components to run in this cluster. `standalone` runs a global and a zone control plane in one pod, which
-# is all that a single cluster needs. `global` runs only the global control plane. `zone` runs a zone control plane that
-# connects to an existing global control plane.
+# Control plane components to run in this cluster. `standalone` runs a global and a zone control plane in one pod, with a
+# standby and no volume, which is all that a single cluster needs. `global` runs only the global control plane.
+# `zone` runs a zone control plane that connects to an existing global control plane.
 mode: standalone
 
 # Prefix for the names of the objects that the chart creates. Defaults to the chart name.
@@ -106,9 +106,10 @@ controlPlane:
     # Annotations for the API Service.
     annotations: {}
 
-  # Number of control plane pods. Must be 1 in `standalone` mode, 1 or 3 in `zone` mode, and 1, 3 or 5 in `global` mode.
-  # Three nodes tolerate the loss of one.
-  replicas: 1
+  # Number of control plane pods. In `standalone` mode, the default is 2: an active one and a standby. Otherwise they
+  # are Raft nodes: 1 or 3, or in `global` mode also 5. The default is then 3, which tolerate the loss of one, or 1 in a
+  # cluster with fewer nodes. An upgrade keeps their number.
+  replicas: null
   # Allows reducing `controlPlane.replicas`. Set it to `true` only after removing the extra nodes with `torii global
   # members remove` or `torii zone members remove`. Otherwise the cluster can lose quorum.
   nodesRemoved: false
@@ -141,7 +142,8 @@ controlPlane:
     annotations: {}
 
   storage:
-    # Size of each control plane pod's persistent volume. Uninstalling the chart does not delete the volumes.
+    # Size of each control plane pod's persistent volume. Not used in `standalone` mode. Uninstalling the chart does not
+    # delete the volumes.
     size: 2Gi
     # StorageClass of the persistent volumes. Defaults to the cluster's default StorageClass.
     storageClassName: null
@@ -171,11 +173,12 @@ controlPlane:
     # Number of backups that each pod keeps.
     keep: 7
     # PersistentVolumeClaim for the backups, which must be `ReadWriteMany` for several replicas. If empty, they are in
-    # `/data/backups` on each pod's own volume, and are lost with it.
+    # `/data/backups` on each pod's own volume, and are lost with it. Required in `standalone` mode.
     existingClaim: ""
   auditLog:
     # Destination of audit events. With `stdout`, the cluster's log collector gets them from the `global` and `zone`
-    # containers. With `file`, they are written to `audit.log` in the data directory.
+    # containers. With `file`, they are written to `audit.log` in the data directory, which `standalone` mode does not
+    # allow.
     output: stdout
     # Size in MiB at which the file is rotated.
     maxSize: 20

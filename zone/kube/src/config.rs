@@ -32,14 +32,15 @@ pub(crate) struct KubeFlags {
     )]
     pub(crate) shared_cluster: bool,
 
-    /// URL of the zone's xDS port as seen from proxies, e.g. `https://torii-zone.torii-system:5678`
+    /// URLs of the zone's xDS port as seen from proxies, which try them in turn (comma-separated)
     #[arg(
         long,
         env = "TORII_KUBE_XDS_ADDRESS",
         value_name = "URL",
+        value_delimiter = ',',
         default_value = "https://torii-zone.torii-system:5678"
     )]
-    pub(crate) xds_address: Uri,
+    pub(crate) xds_address: Vec<Uri>,
     #[command(flatten)]
     pub(crate) proxy: ProxySettings,
     /// Service in the control plane's namespace whose external address the zone ingress pods
@@ -67,6 +68,8 @@ pub(crate) struct KubeFlags {
     /// their state is saved in the Secrets torii-global and torii-zone
     #[arg(long, env = "TORII_KUBE_STATEFUL_SET", value_name = "NAME")]
     pub(crate) stateful_set: Option<String>,
+    #[command(flatten)]
+    pub(crate) standby: StandbyFlags,
     /// Unique name of this replica, used for leader election
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub(crate) identity: Option<String>,
@@ -103,6 +106,40 @@ pub(crate) struct KubeFlags {
         default_value = "torii-kube"
     )]
     pub(crate) webhook_configuration: String,
+}
+
+/// The settings of a global control plane and its zone that have no volume.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct StandbyFlags {
+    /// Deployment of a control plane without a volume, whose pods have the label app=NAME. One of them is
+    /// active, and the others take over from the Secrets torii-global and torii-zone
+    #[arg(
+        long,
+        env = "TORII_KUBE_DEPLOYMENT",
+        value_name = "NAME",
+        requires_all = ["state_file", "zone_context", "identity"],
+        conflicts_with = "stateful_set"
+    )]
+    pub(crate) deployment: Option<String>,
+    /// Path, without a suffix, of the file that tells `torii-kube while-active` the state of this pod
+    #[arg(long, env = "TORII_KUBE_STATE_FILE", value_name = "FILE")]
+    pub(crate) state_file: Option<PathBuf>,
+}
+
+/// Flags of `torii-kube while-active`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct WhileActiveFlags {
+    /// The same path as for `torii-kube run`
+    #[arg(long, env = "TORII_KUBE_STATE_FILE", value_name = "FILE")]
+    pub(crate) state_file: PathBuf,
+    /// Address at which to answer the program's probes while it does not run
+    #[arg(long, value_name = "IP:PORT")]
+    pub(crate) diagnostics_address: SocketAddr,
+    /// Program to run
+    pub(crate) program: String,
+    /// Arguments of the program
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    pub(crate) arguments: Vec<String>,
 }
 
 /// The settings of a zone that replaces a Kuma zone in the same cluster.

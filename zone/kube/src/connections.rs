@@ -103,7 +103,8 @@ impl ControlPlaneClients {
             {
                 acked_digest = Some(digest);
             }
-            if self.primary.client.has_quorum().await {
+            let is_zone_up = self.zone.is_none() || matches!(colocated, Some(Ok(_)));
+            if is_zone_up && self.primary.client.has_quorum().await {
                 last_response = Instant::now();
             }
         }
@@ -122,7 +123,7 @@ async fn ping(
 
 /// Connects to a control plane, retrying while it starts. It writes the context file on its first
 /// start.
-async fn connect_with_retry(context: &Path) -> ConnectedControlPlane {
+pub(crate) async fn connect_with_retry(context: &Path) -> ConnectedControlPlane {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
     let mut last_reason = String::new();
     loop {

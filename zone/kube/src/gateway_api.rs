@@ -23,7 +23,7 @@ mod tests;
 pub(crate) mod unstored_endpoints;
 mod watches;
 
-pub(crate) use controller::{CONTROLLER, GatewayApiContext, forward_once, start};
+pub(crate) use controller::{CONTROLLER, GatewayApiContext, forward, start};
 pub(crate) use link::{
     ClassVerdict, ClassVerdicts, GatewayDefinition, GatewayInfrastructure, GatewayInfrastructures,
     GatewayPort, InfrastructureProblem, ProvisionerLink,

@@ -19,6 +19,8 @@ const LEASE_DURATION_SECS: i32 = 15;
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// Interval for renewing and for polling the Lease.
 const RETRY_PERIOD: Duration = Duration::from_secs(4);
+/// Time for which a holder that cannot lead yet keeps the other replicas from trying.
+const MAX_START_TIME: Duration = Duration::from_secs(30);
 
 /// One replica's view of a Lease.
 #[derive(Clone, Debug)]
@@ -140,9 +142,11 @@ impl LeaderElector {
     /// Renews the Lease until it is lost or the renew deadline passes. The caller must then stop
     /// the work that the Lease protects.
     pub(crate) async fn hold(&mut self) {
+        let mut next = self.last_renewed_at.unwrap_or_else(Instant::now) + RETRY_PERIOD;
         while let Some(deadline) = self.renew_deadline() {
             let renew = async {
-                tokio::time::sleep(RETRY_PERIOD).await;
+                tokio::time::sleep_until(next).await;
+                next = Instant::now() + RETRY_PERIOD;
                 self.try_acquire_or_renew().await
             };
             match tokio::time::timeout_at(deadline, renew).await {
@@ -174,8 +178,26 @@ impl LeaderElector {
         }
     }
 
-    /// Polls the Lease to track how long it has been unchanged. Never returns.
+    /// Tries once to acquire or renew the Lease, and returns whether this replica holds it. The Lease expires only
+    /// while the API server responds, so that the end of an outage causes no takeover.
+    pub(crate) async fn poll(&mut self) -> bool {
+        let result = tokio::time::timeout(RETRY_PERIOD, self.try_acquire_or_renew()).await;
+        if let Ok(Ok(is_holder)) = result {
+            return is_holder;
+        }
+        self.observed = None;
+        false
+    }
+
+    /// Returns the holder as it was last read, or an empty string.
+    pub(crate) fn holder(&self) -> &str {
+        self.observed.as_ref().map_or("", |(spec, _)| holder(spec))
+    }
+
+    /// Keeps the Lease for a while if this replica holds it, and then polls it to track how long it has been
+    /// unchanged. Never returns.
     pub(crate) async fn watch(&mut self) -> Infallible {
+        let _ = tokio::time::timeout(MAX_START_TIME, self.hold()).await;
         loop {
             // Errors are logged when this replica tries to acquire the Lease.
             let _ = self.observe().await;
@@ -184,7 +206,9 @@ impl LeaderElector {
     }
 
     /// Releases the Lease so that another replica can acquire it immediately.
-    pub(crate) async fn release(&self) {
+    pub(crate) async fn release(&mut self) {
+        self.last_written = None;
+        self.last_renewed_at = None;
         if let Ok(mut lease) = self.leases.get(self.name).await
             && let Some(spec) = lease
                 .spec

@@ -9,6 +9,7 @@
 //!
 //! - Which namespaces `torii-kube` reads: `WatchScope` in `cluster/scope.rs`.
 //! - What `torii-kube` writes to a control plane, and when: `writer`.
+//! - Which replica of a control plane without a volume runs: `standby`.
 //! - Which proxy the service account token of a pod stands for: `pods/token_exchange.rs`.
 
 mod ca_publisher;
@@ -36,6 +37,7 @@ mod proxy;
 mod recovery;
 mod resource_sync;
 mod run;
+mod standby;
 mod start;
 mod telemetry;
 mod webhook;

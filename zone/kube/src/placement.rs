@@ -1,4 +1,4 @@
-//! Tells the control plane when one node or availability zone holds its quorum.
+//! Tells the control plane when one node or availability zone holds its quorum, or all pods of a Deployment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,110 +9,192 @@ use kube::api::ListParams;
 use kube::core::ObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::Deserialize;
-use torii_runtime::Backoff;
+use tokio::time::{Instant, sleep_until};
 
-use crate::cluster::{ApiError, ObjectCache, WatchReadiness, watch, watch_config};
+use crate::cluster::{
+    ApiError, FIELD_MANAGER, MANAGED_BY_LABEL, ObjectCache, WatchReadiness, WatchScope, watch,
+    watch_config,
+};
 use crate::control_plane::ControlPlaneClient;
+use crate::gateway_instance::observed_metadata;
 
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+/// Time for which changes of pods are collected, and after which a failed report is repeated.
+const DELAY: Duration = Duration::from_secs(10);
+/// Maximum number of warnings about gateways.
+const MAX_GATEWAYS: usize = 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Resource)]
 #[resource(inherit = Pod)]
 #[serde(default)]
-struct MemberPod {
+struct PlacedPod {
+    #[serde(deserialize_with = "observed_metadata")]
     metadata: ObjectMeta,
-    spec: MemberSpec,
+    spec: PlacedSpec,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct MemberSpec {
+struct PlacedSpec {
     node_name: String,
 }
 
-/// Follows the pods of `stateful_set`. Runs until the watch ends, which it does not.
+/// The workload of the control plane, whose pods have the label `app=NAME`.
+pub(crate) struct ControlPlanePods {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    /// Whether a majority of them must run. Otherwise one is enough.
+    pub(crate) needs_quorum: bool,
+}
+
+/// The node of each pod, or an empty string while it has none.
+#[derive(Debug, Default, PartialEq)]
+struct Placement {
+    control_plane: Vec<String>,
+    /// By `NAMESPACE/DEPLOYMENT`.
+    gateways: BTreeMap<String, Vec<String>>,
+}
+
+/// Follows the pods of the control plane, and those of gateways in `gateway_scope`. Runs until a watch ends, which
+/// none does.
 pub(crate) async fn run(
     client: Client,
     control_plane: ControlPlaneClient,
-    namespace: String,
-    stateful_set: String,
+    replicas: ControlPlanePods,
+    gateway_scope: Option<WatchScope>,
 ) {
-    let api = Api::namespaced(client.clone(), &namespace);
-    let config = watch_config().labels(&format!("app={stateful_set}"));
-    let mut events = watch::<MemberPod>(api, config, &WatchReadiness::default());
-    let mut pods = ObjectCache::default();
+    let readiness = WatchReadiness::default();
+    let api = Api::namespaced(client.clone(), &replicas.namespace);
+    let config = watch_config().labels(&format!("app={}", replicas.name));
+    let mut own_events = watch::<PlacedPod>(api, config, &readiness);
+    let config = watch_config().labels(&format!("{MANAGED_BY_LABEL}={FIELD_MANAGER}"));
+    let mut gateway_events = match gateway_scope {
+        Some(scope) => scope.watch_builtin::<PlacedPod>(&client, config, &readiness),
+        None => futures::stream::pending().boxed(),
+    };
+    let mut own_pods = ObjectCache::default();
+    let mut gateway_pods = ObjectCache::default();
     let mut reported = None;
-    while let Some(event) = events.next().await {
-        pods.apply(event);
-        let nodes: Vec<_> = pods.all().map(|pod| pod.spec.node_name.clone()).collect();
-        if !pods.has_synced() || reported.as_ref() == Some(&nodes) {
-            continue;
+    let mut due = None;
+    loop {
+        tokio::select! {
+            Some(event) = own_events.next() => drop(own_pods.apply(event)),
+            Some(event) = gateway_events.next() => drop(gateway_pods.apply(event)),
+            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                due = None;
+                let placement = Placement::of(&own_pods, &gateway_pods);
+                if !own_pods.has_synced() || reported.as_ref() == Some(&placement) {
+                    continue;
+                }
+                let Err(error) = report(&client, &control_plane, &placement, replicas.needs_quorum).await else {
+                    reported = Some(placement);
+                    continue;
+                };
+                tracing::warn!(error, "failed to report where the pods run; retrying");
+            }
+            else => return,
         }
-        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
-        while let Err(error) = report(&client, &control_plane, &nodes).await {
-            tracing::warn!(
-                error,
-                "failed to report where the control plane runs; retrying"
-            );
-            backoff.wait().await;
+        due.get_or_insert_with(|| Instant::now() + DELAY);
+    }
+}
+
+impl Placement {
+    fn of(replicas: &ObjectCache<PlacedPod>, gateways: &ObjectCache<PlacedPod>) -> Self {
+        let stays = |pod: &&PlacedPod| pod.metadata.deletion_timestamp.is_none();
+        let mut placement = Self::default();
+        for pod in replicas.all().filter(stays) {
+            placement.control_plane.push(pod.spec.node_name.clone());
         }
-        reported = Some(nodes);
+        for pod in gateways.all().filter(stays) {
+            // The name of a ReplicaSet is that of its Deployment, and a hash.
+            let replica_set = pod
+                .owner_references()
+                .iter()
+                .find(|owner| owner.kind == "ReplicaSet");
+            if let Some((deployment, _)) = replica_set.and_then(|owner| owner.name.rsplit_once('-'))
+            {
+                let name = format!("{}/{deployment}", pod.namespace().unwrap_or_default());
+                placement
+                    .gateways
+                    .entry(name)
+                    .or_default()
+                    .push(pod.spec.node_name.clone());
+            }
+        }
+        placement
     }
 }
 
 async fn report(
     client: &Client,
     control_plane: &ControlPlaneClient,
-    members: &[String],
+    placement: &Placement,
+    needs_quorum: bool,
 ) -> Result<(), String> {
+    let api = Api::<Node>::all(client.clone());
+    let nodes = api.list_metadata(&ListParams::default().match_any()).await;
     let mut zones = BTreeMap::new();
-    if members.len() > 1 {
-        let api = Api::<Node>::all(client.clone());
-        let nodes = api.list_metadata(&ListParams::default().match_any()).await;
-        for node in nodes.map_err(|error| ApiError::from(error).to_string())? {
-            zones.extend(
-                node.labels()
-                    .get(ZONE_LABEL)
-                    .map(|zone| (node.name_any(), zone.clone())),
-            );
-        }
+    for node in nodes.map_err(|error| ApiError::from(error).to_string())? {
+        zones.insert(node.name_any(), node.labels().get(ZONE_LABEL).cloned());
     }
-    let warning = warning(members, &zones).unwrap_or_default();
-    let stored = control_plane.put_placement_warning(&warning).await;
+    let text = warnings(placement, needs_quorum, &zones).join("\n");
+    let stored = control_plane.put_placement_warning(&text).await;
     stored.map_err(|error| error.to_string())
 }
 
-/// `members` has the node of each pod, or an empty string while it has none. `zones` is by node.
-fn warning(members: &[String], zones: &BTreeMap<String, String>) -> Option<String> {
-    let nodes = members.iter().filter(|node| !node.is_empty());
-    let total = members.len();
-    if let Some((node, count)) = majority(nodes.clone(), total) {
-        return Some(format!(
-            "{count} of its {total} members run on the Kubernetes node {node}, whose loss would stop all writes: give each its own node, and remove controlPlane.allowSharedNodes or correct controlPlane.affinity"
-        ));
+/// The availability zone of each node of the cluster.
+type Zones = BTreeMap<String, Option<String>>;
+
+fn warnings(placement: &Placement, needs_quorum: bool, zones: &Zones) -> Vec<String> {
+    let mut gateways = Vec::new();
+    for (name, nodes) in &placement.gateways {
+        if let Some(domain) = domain_with(nodes.len(), nodes, zones) {
+            gateways.push(format!(
+                "all {} pods of the gateway {name} run {domain}, whose loss would stop its traffic: make room elsewhere, and delete one of them",
+                nodes.len()
+            ));
+        }
     }
-    // In a cluster with one availability zone, nothing could be done about it.
-    if zones.values().collect::<BTreeSet<_>>().len() < 2 {
-        return None;
-    }
-    let (zone, count) = majority(nodes.filter_map(|node| zones.get(node)), total)?;
-    Some(format!(
-        "{count} of its {total} members run in the availability zone {zone}, whose loss would stop all writes: provide nodes in three zones, and delete one of those pods with its volume"
-    ))
+    gateways.truncate(MAX_GATEWAYS);
+    let nodes = &placement.control_plane;
+    let total = nodes.len();
+    let replicas = if needs_quorum {
+        domain_with(total / 2 + 1, nodes, zones).map(|domain| format!(
+            "most of the {total} members of the control plane run {domain}, whose loss would stop all writes: provide nodes in three availability zones, remove controlPlane.allowSharedNodes, and delete one of those pods with its volume"
+        ))
+    } else {
+        domain_with(total, nodes, zones).map(|domain| format!(
+            "all {total} pods of the control plane run {domain}, whose loss would keep changes from proxies for minutes: make room elsewhere, and delete one of them"
+        ))
+    };
+    replicas.into_iter().chain(gateways).collect()
 }
 
-/// Returns the domain that has more than half of `total` members, and several, with their number.
-fn majority<'a>(
-    domains: impl Iterator<Item = &'a String>,
-    total: usize,
-) -> Option<(&'a String, usize)> {
-    let mut counts = BTreeMap::new();
-    for domain in domains {
-        *counts.entry(domain).or_insert(0) += 1;
+/// Describes the node or availability zone with at least `count` of several pods. If the cluster has no other,
+/// nothing could be done about it.
+fn domain_with(count: usize, nodes: &[String], zones: &Zones) -> Option<String> {
+    let nodes = nodes.iter().filter(|node| !node.is_empty());
+    if zones.len() > 1
+        && let Some(node) = repeated(nodes.clone(), count)
+    {
+        return Some(format!("on the Kubernetes node {node}"));
     }
-    counts
-        .into_iter()
-        .find(|(_, count)| *count > 1 && 2 * count > total)
+    let zone = repeated(nodes.filter_map(|node| zones.get(node)?.as_ref()), count)?;
+    let all: BTreeSet<_> = zones.values().flatten().collect();
+    (all.len() > 1).then(|| format!("in the availability zone {zone}"))
+}
+
+/// Returns a name that occurs at least twice, and at least `count` times.
+fn repeated<'a>(names: impl Iterator<Item = &'a String>, count: usize) -> Option<&'a String> {
+    let mut counts = BTreeMap::new();
+    for name in names {
+        let seen = counts.entry(name).or_insert(0);
+        *seen += 1;
+        if *seen >= count.max(2) {
+            return Some(name);
+        }
+    }
+    None
 }
 
 #[cfg(test)]
@@ -120,22 +202,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warns_about_domain_with_majority() {
-        for (members, zones, expected) in [
-            ("a", "x y", None),
-            ("a b c", "x y z", None),
-            ("a a b", "x y z", Some("node a")),
-            ("a b c", "x y y", Some("zone y")),
-            ("a b c", "x x x", None),
-            ("a  ", "x y z", None),
-            ("a a b b c", "x y z", None),
+    fn warns_about_domain_with_majority_or_all_pods() {
+        for (pods, zones, of_quorum, of_deployment) in [
+            ("a", "x y", None, None),
+            ("a b c", "x y z", None, None),
+            ("a a b", "x y z", Some("node a"), None),
+            ("a a", "x y", Some("node a"), Some("node a")),
+            ("a a", "x", None, None),
+            ("a b c", "x y y", Some("zone y"), None),
+            ("b c", "x y y", Some("zone y"), Some("zone y")),
+            ("a b c", "x x x", None, None),
+            ("a  ", "x y z", None, None),
+            ("a a b b c", "x y z", None, None),
         ] {
-            let members: Vec<_> = members.split(' ').map(str::to_owned).collect();
-            let nodes = ["a", "b", "c"].map(str::to_owned).into_iter();
-            let zones = nodes.zip(zones.split(' ').map(str::to_owned)).collect();
-            match (warning(&members, &zones), expected) {
-                (Some(text), Some(domain)) => assert!(text.contains(domain), "{text}"),
-                (found, _) => assert_eq!(found.as_deref(), expected, "{members:?}"),
+            let nodes: Vec<_> = pods.split(' ').map(str::to_owned).collect();
+            let names = ["a", "b", "c"].map(str::to_owned).into_iter();
+            let zones = names
+                .zip(zones.split(' ').map(|zone| Some(zone.to_owned())))
+                .collect();
+            let placement = Placement {
+                control_plane: nodes.clone(),
+                gateways: [("shop/edge".to_owned(), nodes)].into(),
+            };
+            for (needs_quorum, replicas) in [(true, of_quorum), (false, of_deployment)] {
+                let found = warnings(&placement, needs_quorum, &zones);
+                let expected: Vec<_> = replicas.into_iter().chain(of_deployment).collect();
+                assert_eq!(found.len(), expected.len(), "{pods}: {found:?}");
+                for (text, domain) in found.iter().zip(expected) {
+                    assert!(text.contains(domain), "{text}");
+                }
             }
         }
     }

@@ -3,13 +3,14 @@
 //! `torii-kube run` copies the files that identify it to Secrets. `torii-kube prepare-node` makes a
 //! node with an empty volume join the others, or restores those files if no node has data.
 
-mod cluster_objects;
 mod dir_watch;
 mod prepare_node;
+mod probe;
 mod state_secret;
 
-pub(crate) use cluster_objects::{restore_cluster_objects, wait_until_ready};
+pub(crate) use dir_watch::DirWatcher;
 pub(crate) use prepare_node::prepare_node;
+pub(crate) use probe::{responds_ok, wait_until_ready};
 pub(crate) use state_secret::StateSecret;
 
 use crate::cluster::ApiError;

@@ -1,6 +1,7 @@
 //! `torii-kube run`: connects to the cluster and the control plane, serves the webhooks, and runs
 //! the controllers while it holds the Lease.
 
+mod catch_up;
 mod leader;
 
 use std::convert::Infallible;
@@ -8,10 +9,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::routing::get;
 use futures::FutureExt as _;
+use http::StatusCode;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio::sync::SetOnce;
+use tokio::sync::watch::Sender;
+use tokio::task::JoinSet;
 use torii_runtime::{Backoff, Blocker, Readiness, ServeOptions, Shutdown, TaskRule, Tasks};
 use torii_telemetry::{LogError, Metrics, MetricsError, diagnostics};
 
@@ -20,7 +25,7 @@ use crate::cluster::{
     WatchReadiness, WatchScope, watch, watch_config,
 };
 use crate::config::KubeFlags;
-use crate::connections::ControlPlaneClients;
+use crate::connections::{ControlPlaneClients, connect_with_retry};
 use crate::control_plane::ConnectedControlPlane;
 use crate::gateway_instance::GatewaySettings;
 use crate::injection::InjectionSettings;
@@ -28,6 +33,7 @@ use crate::leader_election::LeaderElector;
 use crate::permissions;
 use crate::recovery;
 use crate::resource_sync::ClusterOrigin;
+use crate::standby::{Duty, LEADER_PATH, Standby};
 use crate::telemetry;
 use crate::webhook::{self, AdmissionValidator, ControlPlaneChecker, Injector};
 
@@ -62,17 +68,25 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     torii_runtime::core_dumps::disable();
     let metrics = Metrics::install(&[])?;
     telemetry::describe_metrics();
+    // A signal does not stop the servers at once, because a replica may have to wait for its successor.
+    let signals = Shutdown::new();
+    signals.listen_for_signals()?;
     let shutdown = Shutdown::new();
-    shutdown.listen_for_signals()?;
     let tasks = Tasks::new(shutdown.clone());
     let readiness = Readiness::new();
     let blocker = readiness.register("control plane");
     let drain = metrics.clone().drain_histograms(shutdown.token());
     tokio::spawn(drain);
     let listener = tokio::net::TcpListener::bind(flags.diagnostics_address).await?;
+    let duty = Sender::<Duty>::default();
+    let duties = duty.subscribe();
+    let is_leader = get(async move || match *duties.borrow() {
+        Duty::Leading => StatusCode::OK,
+        Duty::Starting | Duty::Serving => StatusCode::SERVICE_UNAVAILABLE,
+    });
     let server = torii_runtime::serve_plain(
         listener,
-        diagnostics::router(readiness.clone(), metrics),
+        diagnostics::router(readiness.clone(), metrics).route(LEADER_PATH, is_leader),
         shutdown.token(),
         ServeOptions::for_unauthenticated("diagnostics"),
     );
@@ -84,22 +98,30 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         format!("{}-{}", host.trim(), std::process::id())
     });
-    let elector = LeaderElector::new(lease_client, LEASE_NAME, &flags.namespace, &identity);
-    let releaser = elector.clone();
+    let mut elector = LeaderElector::new(lease_client, LEASE_NAME, &flags.namespace, &identity);
     let replica = Replica {
         scope: flags.watched.scope(&flags.namespace),
         control_planes: ControlPlaneChecker::default(),
+        standby: Standby::start(&flags, &client, &identity),
+        identity,
+        duty,
         flags,
         client,
         readiness,
         tasks: tasks.clone(),
     };
-    let main_loop = Box::pin(replica.serve(elector, blocker));
+    let mut replica_tasks = JoinSet::new();
     let reason = tokio::select! {
+        reason = signals.stopping() => reason,
         reason = shutdown.stopping() => reason,
-        never = main_loop => match never {},
+        never = Box::pin(replica.serve(&mut elector, &blocker, &mut replica_tasks)) => match never {},
     };
-    releaser.release().await;
+    if reason.is_failure() {
+        elector.release().await;
+    } else {
+        Box::pin(replica.hand_over(&mut elector)).await;
+    }
+    shutdown.stop(reason.clone());
     tasks.join(SHUTDOWN_TIMEOUT).await;
     if reason.is_failure() {
         Err(RunError::Failed(reason.to_string()))
@@ -117,6 +139,11 @@ struct Replica {
     control_planes: ControlPlaneChecker,
     readiness: Readiness,
     tasks: Tasks,
+    /// The name of this pod.
+    identity: String,
+    duty: Sender<Duty>,
+    /// Set if the control plane has no volume.
+    standby: Option<Standby>,
 }
 
 /// What starts with the first connection to the control plane, and runs on every replica.
@@ -129,37 +156,110 @@ struct Started {
 }
 
 impl Replica {
-    /// Serves the webhooks, and runs the controllers while this replica holds the Lease. Reconnects
-    /// whenever the connection to the control plane fails.
-    async fn serve(self, mut elector: LeaderElector, blocker: Blocker) -> Infallible {
-        telemetry::set_leader(false);
-        let origin = ClusterOrigin {
-            namespace: self.flags.namespace.clone(),
-            cluster: cluster_id(&self.client, &self.flags.namespace).await,
+    /// Runs this replica until it is stopped. `replica_tasks` gets the tasks that continue during a handover.
+    async fn serve(
+        &self,
+        elector: &mut LeaderElector,
+        blocker: &Blocker,
+        replica_tasks: &mut JoinSet<()>,
+    ) -> Infallible {
+        self.set_duty(Duty::Starting);
+        let Some(standby) = &self.standby else {
+            self.serve_active(elector, blocker, replica_tasks).await;
+            return std::future::pending().await;
         };
-        if let Some(url) = &self.flags.zone_ready_url {
-            tokio::select! {
-                () = recovery::wait_until_ready(url) => {}
-                never = elector.watch() => match never {},
+        standby.wait_for_turn(elector, blocker).await;
+        tokio::select! {
+            () = self.serve_active(elector, blocker, replica_tasks) => {
+                tracing::warn!("another replica has saved a newer state; giving way to a new pod");
+                elector.release().await;
             }
+            () = standby.follow_peers(self.duty.subscribe()) => self.set_duty(Duty::Starting),
         }
-        let mut clients = self.connect(&mut elector).await;
-        self.check_permissions(clients.zone().is_some());
-        let started = self.start_webhook(&clients, origin).await;
+        standby.replace_pod(blocker).await
+    }
+
+    /// Serves the webhooks, and runs the controllers while this replica holds the Lease. Reconnects
+    /// whenever the connection to the control plane fails. Returns if its state is out of date.
+    async fn serve_active(
+        &self,
+        elector: &mut LeaderElector,
+        blocker: &Blocker,
+        replica_tasks: &mut JoinSet<()>,
+    ) {
+        let (mut clients, started) = tokio::select! {
+            started = Box::pin(self.start()) => started,
+            never = elector.watch() => match never {},
+        };
         loop {
             // Until the Lease has been read, it is unknown whether there are caches to wait for.
             let hold = ReadinessHold::new(&self.readiness, "leader election");
             blocker.clear();
-            let _replica_tasks = self.start_replica_tasks(&clients, &started);
+            *replica_tasks = self.start_replica_tasks(&clients, &started);
             let reason = tokio::select! {
-                never = self.lead(&clients, &started, &mut elector, hold) => match never {},
+                () = self.lead(&clients, &started, elector, hold) => return,
                 reason = clients.wait_for_disconnect() => reason,
             };
-            tracing::warn!("{reason}; releasing the Lease and reconnecting");
-            telemetry::set_leader(false);
+            tracing::warn!("{reason}; reconnecting");
+            self.stop_leading();
             blocker.block(reason);
-            elector.release().await;
-            clients = self.connect(&mut elector).await;
+            // A standby would replace the whole control plane, so it waits until the Lease is given up.
+            if self.standby.is_none() {
+                elector.release().await;
+            }
+            clients = tokio::select! {
+                clients = self.connect() => clients,
+                never = elector.watch() => match never {},
+            };
+        }
+    }
+
+    async fn start(&self) -> (ControlPlaneClients, Started) {
+        let origin = ClusterOrigin {
+            namespace: self.flags.namespace.clone(),
+            cluster: cluster_id(&self.client, &self.flags.namespace).await,
+        };
+        if self.standby.is_some() {
+            // The zone gets its token with that of the restored context, which this replaces if it was revoked.
+            connect_with_retry(&self.flags.control_plane_context).await;
+        }
+        if let Some(url) = &self.flags.zone_ready_url {
+            recovery::wait_until_ready(url).await;
+        }
+        let clients = self.connect().await;
+        self.check_permissions(clients.zone().is_some());
+        let started = self.start_webhook(&clients, origin).await;
+        (clients, started)
+    }
+
+    /// Releases the Lease. A replica without a volume first saves its state, and then serves until another one does.
+    async fn hand_over(&self, elector: &mut LeaderElector) {
+        let duty = *self.duty.borrow();
+        self.stop_leading();
+        let Some(standby) = &self.standby else {
+            return elector.release().await;
+        };
+        if duty == Duty::Leading {
+            tokio::select! {
+                () = standby.save() => {}
+                () = elector.hold() => {}
+            }
+        }
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, elector.release()).await;
+        if duty != Duty::Starting {
+            standby.wait_for_successor().await;
+        }
+        standby.retire();
+    }
+
+    fn set_duty(&self, duty: Duty) {
+        self.duty.send_replace(duty);
+        telemetry::set_leader(duty == Duty::Leading);
+    }
+
+    fn stop_leading(&self) {
+        if *self.duty.borrow() == Duty::Leading {
+            self.set_duty(Duty::Serving);
         }
     }
 
@@ -175,11 +275,8 @@ impl Replica {
         tokio::spawn(check);
     }
 
-    async fn connect(&self, elector: &mut LeaderElector) -> ControlPlaneClients {
-        let clients = tokio::select! {
-            clients = ControlPlaneClients::connect(&self.flags) => clients,
-            never = elector.watch() => match never {},
-        };
+    async fn connect(&self) -> ControlPlaneClients {
+        let clients = ControlPlaneClients::connect(&self.flags).await;
         self.control_planes.connect(&clients);
         clients
     }
@@ -265,8 +362,11 @@ async fn minor_version(client: &Client) -> Result<u32, String> {
 }
 
 fn xds_address(flags: &KubeFlags) -> String {
-    let address = flags.xds_address.to_string();
-    address.trim_end_matches('/').to_owned()
+    let mut urls = Vec::new();
+    for url in &flags.xds_address {
+        urls.push(url.to_string().trim_end_matches('/').to_owned());
+    }
+    urls.join(",")
 }
 
 fn gateway_settings(

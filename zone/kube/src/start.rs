@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use torii_client::context::without_empty_variables;
 
-use crate::config::{KubeFlags, PrepareFlags};
+use crate::config::{KubeFlags, PrepareFlags, WhileActiveFlags};
 use crate::run::RunError;
-use crate::{crds, recovery, run};
+use crate::{crds, recovery, run, standby};
 
 /// Kubernetes controllers and admission webhooks for the Torii control plane.
 #[derive(Debug, Parser)]
@@ -34,6 +34,10 @@ enum Command {
     ///
     /// Example: torii-kube prepare-node --role zone --stateful-set torii --data-dir /data --join-dir /tmp/join
     PrepareNode(Box<PrepareFlags>),
+    /// Run a control plane only while its pod is the active replica of a Deployment
+    ///
+    /// Example: torii-kube while-active --state-file /data/replica --diagnostics-address 0.0.0.0:5680 -- torii global run
+    WhileActive(Box<WhileActiveFlags>),
 }
 
 /// Returns the definition of the command line, from which the CLI reference is generated.
@@ -49,6 +53,7 @@ pub fn main() -> ExitCode {
         Command::Crds => print(&crds::to_yaml()),
         Command::Run(flags) => block_on(run::run(*flags)),
         Command::PrepareNode(flags) => block_on(recovery::prepare_node(*flags)),
+        Command::WhileActive(flags) => block_on(standby::while_active(*flags)),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Keeps what `torii-kube` knows about the nodes and availability zones of the control plane's members.
+//! Keeps what `torii-kube` knows about the nodes and availability zones of the control plane and the gateways.
 
 use axum::response::Response;
 use torii_api_types::status::{ProblemCode, ReportedProblem};
@@ -9,18 +9,25 @@ use crate::{AuthenticatedRequest, Problem};
 
 const METADATA_KEY: &str = "placement-warning";
 
-/// Returns a warning if the loss of one node or availability zone would take the quorum.
-pub fn problem(view: &View) -> Option<ReportedProblem> {
-    let reason = String::from_utf8_lossy(view.metadata_value(METADATA_KEY)?);
-    Some(ReportedProblem {
-        subject: "control plane".to_owned(),
-        ..ReportedProblem::warning(ProblemCode::NotFaultTolerant, reason)
-    })
+/// Returns a warning for each node or availability zone whose loss would take the quorum, or all pods of a kind.
+pub fn problems(view: &View) -> Vec<ReportedProblem> {
+    let text = view
+        .metadata_value(METADATA_KEY)
+        .cloned()
+        .unwrap_or_default();
+    let warning = |line: &str| ReportedProblem {
+        subject: "Kubernetes".to_owned(),
+        ..ReportedProblem::warning(ProblemCode::NotFaultTolerant, line)
+    };
+    String::from_utf8_lossy(&text)
+        .lines()
+        .map(warning)
+        .collect()
 }
 
-/// Records which node or availability zone of Kubernetes holds the quorum of the control plane.
+/// Records which node or availability zone of Kubernetes holds a quorum, or all pods of a gateway.
 ///
-/// Status shows the text as a warning, until an empty string clears it.
+/// Status shows each line of the text as a warning, until an empty string clears it.
 #[utoipa::path(
     put, path = "/torii/placement-warning", operation_id = "putPlacementWarning", tag = "Maintenance",
     request_body(content((String = "application/json"))),

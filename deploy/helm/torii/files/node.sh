@@ -10,7 +10,8 @@ has_data() {
 }
 # On the volume, because a node that restarts before it is a member needs its token again.
 join_dir=$HOME/join-$role
-if ! has_data; then
+# In standalone mode, `torii-kube run` has restored the Secrets.
+if [ -n "${TORII_KUBE_STATEFUL_SET:-}" ] && ! has_data; then
     rm -rf "$join_dir"
     # The first process of a container ignores a signal that it has no handler for.
     trap 'exit 1' TERM
@@ -41,11 +42,13 @@ if [ -n "${LISTEN_ADDRESS:-}" ]; then
         set -- "$@" --raft
     fi
 fi
-if [ "$role" = zone ]; then
+if [ "$role" = global ]; then
+    sh /scripts/context.sh "$data_dir" &
+else
     # A zone writes no context if its first admin token has been replaced, but `torii-kube` and the CLI need one.
     save_token() { torii zone admin-token --valid-for 87600h --save "$@"; }
     until [ -e "$data_dir/context.yaml" ]; do
-        sleep 1
+        sleep 0.2
         if [ -S "$data_dir/admin.sock" ] && [ ! -e "$data_dir/context.yaml" ]; then
             { save_token && save_token --config-file "$data_dir/context.yaml"; } || true
         fi

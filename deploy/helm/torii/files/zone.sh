@@ -4,9 +4,9 @@ global_dir=$HOME/.local/share/torii/global
 token_file=$HOME/.local/share/torii/zone.token
 renew_token() (
     umask 077
-    # `torii-kube` keeps the token in kube.yaml valid. The CA in that file dates from startup, so use the node's current one.
-    until [ -s "$global_dir/kube.yaml" ]; do sleep 0.2; done
-    until torii generate zone-token --config-file "$global_dir/kube.yaml" --ca-file "$global_dir/node/ca.crt" \
+    # `torii-kube` keeps the token in kube.yaml valid.
+    until [ -s "$global_dir/kube.yaml" ]; do sleep 0.1; done
+    until torii generate zone-token --config-file "$global_dir/kube.yaml" \
         --zone "$TORII_ZONE_NAME" --valid-for 87600h > "$token_file.new"; do
         sleep 1
     done

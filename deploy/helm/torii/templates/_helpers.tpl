@@ -15,6 +15,37 @@
 {{ include "torii.name" . }}-control-plane
 {{- end }}
 
+{{/* The number of nodes that can run a control plane pod. 0 without a cluster, as for `helm template`. */}}
+{{- define "torii.usableNodes" -}}
+{{- $count := 0 -}}
+{{- range $node := (lookup "v1" "Node" "" "").items -}}
+{{- $isUsable := true -}}
+{{- range $node.spec.taints -}}
+{{- /* Kubernetes' own taints, such as that of a drained node, do not last. */ -}}
+{{- if and (ne .effect "PreferNoSchedule") (not (hasPrefix "node.kubernetes.io/" .key)) (not $.Values.controlPlane.tolerations) -}}
+{{- $isUsable = false -}}
+{{- end -}}
+{{- end -}}
+{{- range $key, $value := $.Values.controlPlane.nodeSelector -}}
+{{- $isUsable = and $isUsable (eq (get $node.metadata.labels $key) $value) -}}
+{{- end -}}
+{{- $count = add $count (ternary 1 0 $isUsable) -}}
+{{- end -}}
+{{ $count }}
+{{- end }}
+
+{{/* The number of control plane pods. */}}
+{{- define "torii.replicas" -}}
+{{- if not (kindIs "invalid" .Values.controlPlane.replicas) -}}
+{{ int .Values.controlPlane.replicas }}
+{{- else if eq (include "torii.mode" .) "standalone" -}}
+2
+{{- else -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "torii.controlPlaneName" .) | default dict -}}
+{{ dig "spec" "replicas" (has (include "torii.usableNodes" .) (list "1" "2") | ternary 1 3) $installed }}
+{{- end -}}
+{{- end }}
+
 {{/* The watched namespaces as a JSON list, which includes the release's. Empty if all are watched. */}}
 {{- define "torii.watchedNamespaces" -}}
 {{- $chosen := .Values.watchNamespaces | default list -}}
@@ -75,15 +106,22 @@ startupProbe:
   httpGet: { path: /healthy, port: {{ . }} }
   periodSeconds: 1
   failureThreshold: 300
+  terminationGracePeriodSeconds: 30
 livenessProbe:
   httpGet: { path: /healthy, port: {{ . }} }
   periodSeconds: 10
   timeoutSeconds: 5
   failureThreshold: 6
+  terminationGracePeriodSeconds: 30
 readinessProbe:
   httpGet: { path: /ready, port: {{ . }} }
   periodSeconds: 5
   timeoutSeconds: 5
+{{- end }}
+
+{{/* The start of a command that runs only in the active pod. Takes the mode, the listen host and the diagnostics port. */}}
+{{- define "torii.whileActive" -}}
+{{- if eq (first .) "standalone" }}torii-kube, while-active, "--diagnostics-address={{ index . 1 }}:{{ last . }}", --, {{ end -}}
 {{- end }}
 
 {{/* Converts a duration such as 1m30s to seconds. */}}
@@ -99,8 +137,14 @@ readinessProbe:
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
 - name: POD_NAMESPACE
   valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-- name: TORII_KUBE_STATEFUL_SET
-  value: {{ include "torii.controlPlaneName" . }}
+{{- if eq (include "torii.mode" .) "standalone" }}
+- { name: TORII_KUBE_DEPLOYMENT, value: {{ include "torii.controlPlaneName" . }} }
+- { name: TORII_KUBE_STATE_FILE, value: /data/replica }
+- { name: TORII_GLOBAL_EPHEMERAL, value: "true" }
+- { name: TORII_ZONE_EPHEMERAL, value: "true" }
+{{- else }}
+- { name: TORII_KUBE_STATEFUL_SET, value: {{ include "torii.controlPlaneName" . }} }
+{{- end }}
 # Holds the data directories and the CLI contexts that `kubectl exec ... -- torii status` uses.
 - name: HOME
   value: /data
@@ -176,6 +220,8 @@ readinessProbe:
 {{- $names = concat $names (list $sync (printf "%s.%s" $sync .Release.Namespace) (printf "%s.%s.svc" $sync .Release.Namespace)) -}}
 {{- /* The default of controlPlane.tls.kdsZoneClient.san, which must not depend on nameOverride. */ -}}
 {{- $names = append $names "torii-global-zone-sync" -}}
+{{- else -}}
+{{- $names = append $names (printf "%s-pods.%s" $service .Release.Namespace) -}}
 {{- end -}}
 {{ join "," (concat $names .Values.controlPlane.san | uniq) }}
 {{- end }}

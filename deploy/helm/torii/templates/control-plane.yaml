@@ -1,9 +1,13 @@
 {{- $name := include "torii.controlPlaneName" . }}
 {{- $mode := include "torii.mode" . }}
 {{- $controlPlane := .Values.controlPlane }}
-{{- $replicas := int $controlPlane.replicas }}
-{{- if and (eq $mode "standalone") (gt $replicas 1) }}
-{{- fail (printf "controlPlane.replicas is %d, but must be 1 in standalone mode. For high availability, install separate releases with mode=global and mode=zone" $replicas) }}
+{{- $replicas := int (include "torii.replicas" .) }}
+{{- $isStandalone := eq $mode "standalone" }}
+{{- if and $isStandalone $controlPlane.storage.storageClassName }}
+{{- fail "controlPlane.storage.storageClassName is not allowed in standalone mode, which has no volume. Remove it" }}
+{{- end }}
+{{- if and $isStandalone (eq (dig "auditLog" "output" "" $controlPlane) "file") }}
+{{- fail "controlPlane.auditLog.output=file is not allowed in standalone mode, because the file would be lost with each pod. Use stdout" }}
 {{- end }}
 {{- if and (eq $mode "global") (not (has $replicas (list 1 3 5))) }}
 {{- fail (printf "controlPlane.replicas is %d, but must be 1, 3 or 5 in global mode" $replicas) }}
@@ -17,11 +21,11 @@
 {{- if lt $replicas 1 }}
 {{- fail (printf "controlPlane.replicas is %d, but must be at least 1" $replicas) }}
 {{- end }}
-{{- if and (gt $replicas 1) (not $controlPlane.affinity) (not $controlPlane.allowSharedNodes) }}
-{{- /* Without a cluster, as for `helm template`, the list is empty. */}}
-{{- $nodes := len ((lookup "v1" "Node" "" "").items | default list) }}
-{{- if and $nodes (lt $nodes $replicas) }}
-{{- fail (printf "controlPlane.replicas is %d, and each needs its own node, but the cluster has %d. Add nodes, or set controlPlane.allowSharedNodes=true for a trial" $replicas $nodes) }}
+{{- if and (not $isStandalone) (gt $replicas 1) (not $controlPlane.affinity) (not $controlPlane.allowSharedNodes) }}
+{{- $nodes := int (include "torii.usableNodes" .) }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | default dict }}
+{{- if and $nodes (lt $nodes $replicas) (lt (int (dig "spec" "replicas" 0 $installed)) $replicas) }}
+{{- fail (printf "controlPlane.replicas is %d, and each needs its own node, but the cluster has %d that it can use. Add nodes, or set controlPlane.allowSharedNodes=true for a trial" $replicas $nodes) }}
 {{- end }}
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
@@ -43,6 +47,9 @@
 {{- if and $backup.enabled (eq $mode "zone") }}
 {{- fail "controlPlane.backup.enabled is not allowed in zone mode. Set it on the release of the global control plane" }}
 {{- end }}
+{{- if and $backup.enabled $isStandalone (not $backup.existingClaim) }}
+{{- fail "controlPlane.backup.existingClaim is required for backups in standalone mode, whose pods have no volume. Set it to a ReadWriteMany claim" }}
+{{- end }}
 {{- $replacesKuma := include "torii.replacesKuma" . }}
 {{- $dataDir := printf "/data/.local/share/torii/zone-%v" $controlPlane.zone }}
 {{- $globalDir := "/data/.local/share/torii/global" }}
@@ -61,7 +68,7 @@ data:
   {{- (.Files.Glob "files/*.sh").AsConfig | nindent 2 }}
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: {{ ternary "Deployment" "StatefulSet" $isStandalone }}
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
@@ -69,10 +76,15 @@ metadata:
     app: {{ $name }}
     {{- include "torii.labels" . | nindent 4 }}
 spec:
-  serviceName: {{ $name }}
   replicas: {{ $replicas }}
+  {{- if $isStandalone }}
+  strategy:
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
+  {{- else }}
+  serviceName: {{ $name }}
   # Nodes need each other to become ready. Rolling updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  {{- end }}
   selector:
     matchLabels: {{- include "torii.selectorLabels" . | nindent 6 }}
   template:
@@ -83,7 +95,7 @@ spec:
         kuma.io/sidecar-injection: disabled
       annotations:
         torii.io/scripts: {{ (.Files.Glob "files/*.sh").AsConfig | sha256sum | trunc 16 }}
-        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: {{ ternary "tmp,data" "tmp" $isStandalone }}
         {{- with $providers }}
         torii.io/oidc-providers: {{ toJson . | sha256sum | trunc 16 | quote }}
         {{- end }}
@@ -94,7 +106,8 @@ spec:
       serviceAccountName: {{ $name }}
       # Service link variables (TORII_*) would collide with Torii's own environment variables.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      # The active pod of a Deployment serves until another has taken over, which may first need a volume and an image.
+      terminationGracePeriodSeconds: {{ ternary 180 30 $isStandalone }}
       securityContext: {{- include "torii.podSecurityContext" . | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
@@ -102,24 +115,40 @@ spec:
       {{- with $controlPlane.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with $controlPlane.tolerations }}
+      {{- $tolerations := $controlPlane.tolerations | default list }}
+      {{- if $isStandalone }}
+      {{- /* By default, a lost node would leave no standby for five minutes. Of several tolerations, the first counts. */}}
+      {{- range list "not-ready" "unreachable" }}
+      {{- $tolerations = append $tolerations (dict "key" (print "node.kubernetes.io/" .) "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 30) }}
+      {{- end }}
+      {{- end }}
+      {{- with $tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- with $controlPlane.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      {{- with $controlPlane.topologySpreadConstraints }}
-      topologySpreadConstraints: {{- toYaml . | nindent 8 }}
+      {{- if $controlPlane.topologySpreadConstraints }}
+      topologySpreadConstraints: {{- toYaml $controlPlane.topologySpreadConstraints | nindent 8 }}
+      {{- else if and $isStandalone (not $controlPlane.allowSharedNodes) }}
+      # The pods share a node only if the cluster has no other for them.
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector: { matchLabels: { app: {{ $name }} } }
+          matchLabelKeys: [pod-template-hash]
       {{- end }}
       {{- if $controlPlane.affinity }}
       affinity: {{- toYaml $controlPlane.affinity | nindent 8 }}
       {{- else if gt $replicas 1 }}
-      # Two members on one node would make its loss that of the quorum.
+      # Two members on one node or in one availability zone would make its loss that of the quorum.
       affinity:
         podAntiAffinity:
           {{- $members := dict "matchLabels" (dict "app" $name) }}
           {{- $onNode := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
-          {{- if not $controlPlane.allowSharedNodes }}
+          {{- if not (or $isStandalone $controlPlane.allowSharedNodes) }}
           requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $onNode }}]
           {{- end }}
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -148,17 +177,18 @@ spec:
             - { name: peers, containerPort: 5686 }
             - { name: diagnostics, containerPort: 5680 }
           {{- else }}
+            - { name: GLOBAL_HOST, value: 127.0.0.1 }
             {{- if dig "apiService" "enabled" false $controlPlane }}
             - name: TORII_GLOBAL_LISTEN_ADDRESS
               value: {{ $listenAddress | quote }}
             {{- end }}
           # Without controlPlane.apiService, the API listens on loopback only. Use `kubectl exec` or `kubectl port-forward`.
-          # The zone shares this pod's volume, so withholding private keys from it would protect nothing.
+          # The zone shares this pod's files, so withholding private keys from it would protect nothing.
           args: [{{ printf "--trusted-zone=%v" $controlPlane.zone | quote }}]
           ports:
             - { name: diagnostics, containerPort: 5680 }
           {{- end }}
-          command: [sh, /scripts/node.sh, global, {{ $globalDir }}, --diagnostics-address, {{ $listenAddress | quote }}]
+          command: [{{ include "torii.whileActive" (list $mode $listenHost 5680) }}sh, /scripts/node.sh, global, {{ $globalDir }}, --diagnostics-address, {{ $listenAddress | quote }}]
           {{- include "torii.probes" 5680 | nindent 10 }}
           resources: {{- toYaml $controlPlane.resources | nindent 12 }}
           volumeMounts:
@@ -198,7 +228,7 @@ spec:
           {{- else }}
             - name: TORII_ZONE_SAN
               value: {{ include "torii.san" . }}
-          command: [sh, /scripts/zone.sh, {{ $dataDir }}]
+          command: [{{ include "torii.whileActive" (list $mode $listenHost 5670) }}sh, /scripts/zone.sh, {{ $dataDir }}]
           args:
             - "--address={{ $listenAddress }}"
           {{- end }}
@@ -225,13 +255,13 @@ spec:
       {{- end }}
         - name: kube
           {{- $container | nindent 10 }}
-          {{- if eq $mode "global" }}
-          command: [sh, /scripts/kube.sh]
-          args:
-          {{- else }}
-          {{- if eq $mode "zone" }}
           command: [torii-kube, run]
           args:
+          {{- if ne $mode "zone" }}
+            - --control-plane-context={{ $globalDir }}/kube.yaml
+          {{- end }}
+          {{- if ne $mode "global" }}
+          {{- if eq $mode "zone" }}
             - --control-plane-context={{ $dataDir }}/context.yaml
             {{- if $replacesKuma }}
             - --kuma-token-socket=/tmp/kuma-tokens.sock
@@ -242,14 +272,10 @@ spec:
             {{- end }}
             {{- end }}
           {{- else }}
-            - name: GLOBAL_HOST
-              value: 127.0.0.1
-          command: [sh, /scripts/kube.sh]
-          args:
             - --zone-context={{ $dataDir }}/context.yaml
           {{- end }}
             - --zone-ready-url=http://127.0.0.1:5670/ready
-            - --xds-address=https://{{ $name }}.{{ .Release.Namespace }}:5678
+            - --xds-address=https://{{ $name }}.{{ .Release.Namespace }}:5678,https://{{ $name }}-pods.{{ .Release.Namespace }}:5678
             - --proxy-image={{ include "torii.dataPlaneImage" . }}
             - --proxy-image-pull-policy={{ include "torii.dataPlanePullPolicy" . }}
             {{- range .Values.imagePullSecrets }}
@@ -283,10 +309,11 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
-            {{- if ne $mode "zone" }}
-            - { name: scripts, mountPath: /scripts, readOnly: true }
-            {{- end }}
       volumes:
+        {{- if $isStandalone }}
+        - name: data
+          emptyDir: {}
+        {{- end }}
         - name: tmp
           emptyDir: {}
         {{- if $providers }}
@@ -324,6 +351,7 @@ spec:
         - name: global-ca
           secret: { secretName: {{ $controlPlane.tls.kdsZoneClient.secretName }} }
         {{- end }}
+  {{- if not $isStandalone }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -335,6 +363,7 @@ spec:
         resources:
           requests:
             storage: {{ $controlPlane.storage.size }}
+  {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -345,5 +374,8 @@ metadata:
 spec:
   # Proxies keep serving without a control plane, so even a single replica must not block a node drain.
   maxUnavailable: 1
+  {{- if $isStandalone }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels: {{- include "torii.selectorLabels" . | nindent 6 }}

@@ -67,12 +67,10 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]
-{{- if gt (int .Values.controlPlane.replicas) 1 }}
-  # For the availability zones of the control plane's pods.
+  # For the availability zones of the pods of the control plane and of gateways.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [list]
-{{- end }}
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]
@@ -141,11 +139,17 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
+{{- if eq (include "torii.mode" .) "standalone" }}
+  # The active replica labels the pods for the Service, and one that is out of date deletes its own.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [patch, delete]
+{{- else }}
   # A node with an empty volume says so in an annotation, and reads those of the others.
   - apiGroups: [""]
     resources: [pods]
     resourceNames:
-      {{- range until (int .Values.controlPlane.replicas) }}
+      {{- range until (int (include "torii.replicas" .)) }}
       - {{ $name }}-{{ . }}
       {{- end }}
     verbs: [get, patch]
@@ -153,6 +157,7 @@ rules:
     resources: [statefulsets/scale]
     resourceNames: [{{ $name }}]
     verbs: [get]
+{{- end }}
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, update]

@@ -1,5 +1,8 @@
 {{- $name := include "torii.controlPlaneName" . }}
 {{- $mode := include "torii.mode" . }}
+{{- $replicas := int (include "torii.replicas" .) }}
+{{- /* `torii-kube` labels the pod that serves. A standby has no open port. */}}
+{{- $active := eq $mode "standalone" | ternary "torii.io/active: \"true\"" "" }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,6 +14,7 @@ metadata:
 spec:
   selector:
     {{- include "torii.selectorLabels" . | nindent 4 }}
+    {{ $active }}
   {{- if ne $mode "global" }}
   # The pod is not ready while its `kube` or `global` container is not, but the zone container still serves xDS and
   # proxies have no other control plane. They retry if they reach a node that is down.
@@ -37,12 +41,28 @@ metadata:
   labels: {{- include "torii.labels" . | nindent 4 }}
 spec:
   selector: {{- include "torii.selectorLabels" . | nindent 4 }}
-  publishNotReadyAddresses: {{ eq (int .Values.controlPlane.replicas) 1 }}
+  publishNotReadyAddresses: {{ eq $replicas 1 }}
   ports:
     - { name: webhook, port: 443, targetPort: 5443 }
 {{- end }}
+{{- if ne $mode "global" }}
+---
+# The second address of proxies. It does not depend on kube-proxy, which knows no new pod on a node that has lost the API server.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-pods
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "torii.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  selector: {{- include "torii.selectorLabels" . | nindent 4 }}
+  publishNotReadyAddresses: true
+  ports:
+    - { name: proxies, port: 5678 }
+{{- end }}
 {{- if ne $mode "standalone" }}
-{{- range $node := until (int .Values.controlPlane.replicas) }}
+{{- range $node := until $replicas }}
 ---
 # Gives the node a stable address, because the pod IP changes when the pod is recreated.
 apiVersion: v1
@@ -116,6 +136,7 @@ spec:
   type: {{ .type | default "LoadBalancer" }}
   selector:
     {{- include "torii.selectorLabels" $ | nindent 4 }}
+    {{ $active }}
   # A console session belongs to one pod.
   sessionAffinity: ClientIP
   {{- if ne (.type | default "") "ClusterIP" }}

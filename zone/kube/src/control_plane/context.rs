@@ -14,7 +14,7 @@ use super::{ControlPlaneClient, ControlPlaneError, admin_socket};
 
 /// Lifetime of a reissued admin token: ten years, like the initial one.
 const ADMIN_TOKEN_TTL: &str = "87600h";
-/// File with a zone's admin token. The zone reads it on startup.
+/// File with the admin token that a successor gets from the state Secret.
 const ADMIN_TOKEN_FILE: &str = "admin-token";
 
 /// A control plane that has responded to a request.
@@ -89,9 +89,11 @@ async fn reissue_token(file: &Path, old_token: &str) -> Result<String, String> {
         if !old_token.is_empty() {
             write_private(file, text.replace(old_token, &new_token).as_bytes())?;
         }
-        let token_file = dir.join(ADMIN_TOKEN_FILE);
-        if token_file.exists() {
-            write_private(&token_file, new_token.as_bytes())?;
+        for dir in [dir, &dir.join("recovery")] {
+            let token_file = dir.join(ADMIN_TOKEN_FILE);
+            if token_file.exists() {
+                write_private(&token_file, new_token.as_bytes())?;
+            }
         }
         Ok::<_, std::io::Error>(())
     };

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use kube::Client;
+use tokio::sync::SetOnce;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::wrappers::WatchStream;
@@ -58,7 +59,7 @@ pub(crate) struct GatewayApiContext {
     pub(crate) is_shared: bool,
     /// Set if the control plane is a zone. The global control plane has no proxies.
     pub(crate) provisioner: Option<ProvisionerLink>,
-    /// Recorder of Kubernetes Events. [`forward_once`] needs none.
+    /// Recorder of Kubernetes Events. [`forward`] needs none.
     pub(crate) events: Option<EventRecorder>,
 }
 
@@ -106,23 +107,24 @@ pub(crate) fn start(context: GatewayApiContext) -> impl Future<Output = ()> + Se
     new_controller(context).run()
 }
 
-/// Makes the control plane's resources match the cluster's objects once, and writes no status.
-/// Retries until only what the control plane rejects is left. Returns `false` if a watch task fails.
-pub(crate) async fn forward_once(context: GatewayApiContext) -> bool {
+/// Makes the control plane's resources follow the cluster's objects, and writes no status. Sets `settled` once
+/// only what the control plane rejects is left. Returns only if a watch task fails.
+pub(crate) async fn forward(context: GatewayApiContext, settled: Arc<SetOnce<()>>) {
     let mut controller = new_controller(context);
     loop {
         let deadline = controller.deadline();
         let Some(batch) = controller.queue.next(deadline).await else {
-            return false;
+            return;
         };
         for event in batch.events {
             controller.handle(event);
         }
+        controller.due_statuses.clear();
         if controller.select() {
             let changes = controller.cache.take_changes();
             controller.forward(&changes.resources).await;
             if controller.writer.is_settled() && controller.gate.deadline().is_none() {
-                return true;
+                let _ = settled.set(());
             }
         }
     }

@@ -12,11 +12,11 @@ use tokio::net::unix::pipe::Receiver;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Signals when a file in a directory is renamed into place, written or deleted.
-pub(super) struct DirWatcher(Option<Receiver>);
+pub(crate) struct DirWatcher(Option<Receiver>);
 
 impl DirWatcher {
     /// Starts watching `dir`.
-    pub(super) fn new(dir: &Path) -> Self {
+    pub(crate) fn new(dir: &Path) -> Self {
         // This can fail because all pods of a user on a node share the inotify instance limit.
         let receiver = open_inotify(dir).inspect_err(|error| {
             tracing::info!(%error, "inotify is unavailable; polling every second");
@@ -25,7 +25,7 @@ impl DirWatcher {
     }
 
     /// Waits until the directory may have changed since the last call. Cancel safe.
-    pub(super) async fn changed(&mut self) {
+    pub(crate) async fn changed(&mut self) {
         // The event contents are not needed.
         let mut events = [0; 4096];
         if let Some(receiver) = &mut self.0

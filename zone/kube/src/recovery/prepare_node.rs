@@ -120,7 +120,7 @@ async fn try_prepare(client: &Client, flags: &PrepareFlags) -> Result<bool, Stat
         }
         Start::Create => {
             join_tokens::clear(client, namespace).await?;
-            StateSecret::new(client.clone(), namespace, flags.role, data_dir)
+            StateSecret::new(client.clone(), namespace, identity, flags.role, data_dir)
                 .restore()
                 .await?;
         }

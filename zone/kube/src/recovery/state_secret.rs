@@ -14,8 +14,8 @@ use futures::StreamExt as _;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::ObjectMeta;
-use kube::{Api, Client};
-use torii_api_types::maintenance::AWAITS_CLUSTER_FILE;
+use kube::{Api, Client, ResourceExt as _};
+use torii_api_types::maintenance::{AWAITS_CLUSTER_FILE, SAVE_REQUEST_PREFIX};
 use torii_api_types::status::ControlPlaneRole;
 use torii_auth::tls::write_private;
 use torii_runtime::Backoff;
@@ -26,6 +26,10 @@ use crate::cluster::{self, ApiError, FIELD_MANAGER, MANAGED_BY_LABEL, watch_name
 use crate::control_plane::ControlPlaneClient;
 
 const STATE_LABEL: &str = "torii.io/state";
+/// Annotation with the pod that has last saved its files.
+const WRITER_ANNOTATION: &str = "torii.io/saved-by";
+/// File with the resource version of the Secret that the other files were restored from.
+const VERSION_FILE: &str = "secret-version";
 /// Key with the names of the further Secrets, one on each line.
 const PARTS_KEY: &str = "parts";
 /// A Secret holds 1 MiB.
@@ -47,7 +51,7 @@ const GLOBAL: Layout = Layout {
     secret: "torii-global",
     backup: "state.backup",
     required: &["ca.crt", "state.backup"],
-    optional: &[],
+    optional: &["admin-token"],
 };
 const ZONE: Layout = Layout {
     secret: "torii-zone",
@@ -80,6 +84,8 @@ impl Layout {
 pub(crate) struct StateSecret {
     client: Client,
     namespace: String,
+    /// The name of this pod.
+    identity: String,
     role: ControlPlaneRole,
     layout: Layout,
     dir: PathBuf,
@@ -90,6 +96,7 @@ impl StateSecret {
     pub(crate) fn new(
         client: Client,
         namespace: &str,
+        identity: &str,
         role: ControlPlaneRole,
         data_dir: &Path,
     ) -> Self {
@@ -100,6 +107,7 @@ impl StateSecret {
         Self {
             client,
             namespace: namespace.to_owned(),
+            identity: identity.to_owned(),
             role,
             layout,
             dir,
@@ -142,19 +150,20 @@ impl StateSecret {
                     }
                 }
                 Err(error) => {
-                    tracing::warn!(secret, %error, "failed to save the control plane's state; newer changes are only on its volumes");
+                    tracing::warn!(secret, %error, "failed to save the control plane's state; newer changes are only in its data directory");
                     backoff.wait().await;
                 }
             }
         }
     }
 
-    /// Writes the saved files, if there are any, for a node without data.
-    pub(super) async fn restore(&self) -> Result<(), StateError> {
-        let Some(first) = self.get(self.layout.secret).await? else {
-            return Ok(());
+    /// Writes the saved files for a node without data. Returns whether there are any.
+    pub(crate) async fn restore(&self) -> Result<bool, StateError> {
+        let Some(first) = self.api().get_opt(self.layout.secret).await? else {
+            return Ok(false);
         };
-        let files = self.assemble(first).await?;
+        let version = first.resource_version().unwrap_or_default();
+        let files = self.assemble(first.data.unwrap_or_default()).await?;
         fs::create_dir_all(&self.dir)?;
         if self.role == ControlPlaneRole::Zone {
             write_private(&self.dir.join(AWAITS_CLUSTER_FILE), &[])?;
@@ -164,20 +173,49 @@ impl StateSecret {
                 write_private(&self.dir.join(name), &content.0)?;
             }
         }
-        tracing::warn!(
-            secret = self.layout.secret,
-            "no node has data; continuing from the Secret"
-        );
-        Ok(())
+        fs::write(self.dir.join(VERSION_FILE), version)?;
+        tracing::info!(secret = self.layout.secret, "continuing from the Secret");
+        Ok(true)
     }
 
-    /// Saves the files if they are complete and differ from the Secrets. Returns the bytes written.
-    async fn save(&self) -> Result<usize, StateError> {
-        let Layout { secret, backup, .. } = self.layout;
-        let mut files = self.read_files()?;
+    /// Returns whether another pod has saved its files since this one restored or created its own.
+    pub(crate) async fn is_superseded(&self) -> Result<bool, StateError> {
+        let Some(secret) = self.api().get_metadata_opt(self.layout.secret).await? else {
+            return Ok(false);
+        };
+        let restored = fs::read_to_string(self.dir.join(VERSION_FILE)).ok();
+        let is_own = secret.annotations().get(WRITER_ANNOTATION) == Some(&self.identity);
+        Ok(!is_own && secret.resource_version() != restored)
+    }
+
+    /// Saves the files if they are complete and differ from the Secrets, and then tells the control plane if it is
+    /// waiting for that. Returns the bytes written.
+    pub(crate) async fn save(&self) -> Result<usize, StateError> {
+        // A request that comes after the files were read waits for the next time.
+        let mut requests = Vec::new();
+        for entry in fs::read_dir(&self.dir)? {
+            let entry = entry?;
+            if entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with(SAVE_REQUEST_PREFIX)
+            {
+                requests.push(entry.path());
+            }
+        }
+        let files = self.read_files()?;
         if self.layout.missing(&files).is_some() {
             return Ok(0);
         }
+        let bytes = self.write_secrets(files).await?;
+        for request in requests {
+            fs::remove_file(request)?;
+        }
+        Ok(bytes)
+    }
+
+    async fn write_secrets(&self, mut files: Files) -> Result<usize, StateError> {
+        let Layout { secret, backup, .. } = self.layout;
         let first = self.get(secret).await?.unwrap_or_default();
         let uses_a = part_names(&first).contains(&format!("{secret}-a0"));
         let slot = if uses_a { 'b' } else { 'a' };
@@ -258,6 +296,7 @@ impl StateSecret {
                 name: Some(name.to_owned()),
                 namespace: Some(self.namespace.clone()),
                 labels: Some(labels.into()),
+                annotations: Some([(WRITER_ANNOTATION.to_owned(), self.identity.clone())].into()),
                 ..ObjectMeta::default()
             },
             data: Some(data),
@@ -310,7 +349,13 @@ mod tests {
         let client = failing_after(3);
         let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let [lost, new] = dirs.each_ref().map(|dir| {
-            StateSecret::new(client.clone(), "system", ControlPlaneRole::Zone, dir.path())
+            StateSecret::new(
+                client.clone(),
+                "system",
+                "pod",
+                ControlPlaneRole::Zone,
+                dir.path(),
+            )
         });
         assert!(matches!(
             new.restore().await,

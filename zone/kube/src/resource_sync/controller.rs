@@ -1,8 +1,12 @@
 //! Controller loop that syncs Kubernetes objects to the control plane.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use futures::StreamExt as _;
 use kube::core::DynamicObject;
 use kube::{Api, Client};
+use tokio::sync::SetOnce;
 use tokio::time::Instant;
 use torii_api_types::status::{ResourceStatusEvent, has_status};
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
@@ -23,6 +27,8 @@ use crate::{crds, telemetry};
 
 /// Name of this controller in logs and metrics.
 pub(crate) const CONTROLLER: &str = "resources";
+/// Time between two looks at whether the first lists have ended. That of a missing CRD ends without an event.
+const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Clients and settings of the resource sync controller.
 #[derive(Clone)]
@@ -45,6 +51,8 @@ pub(crate) struct ResourceSyncContext {
     pub(crate) origin: ClusterOrigin,
     /// Recorder of Kubernetes Events.
     pub(crate) events: EventRecorder,
+    /// Set once only what the control plane rejects is left. It needs a `readiness` that nothing else uses.
+    pub(crate) settled: Option<Arc<SetOnce<()>>>,
 }
 
 /// Event from the API server or the control plane.
@@ -100,8 +108,19 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
 async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, ObjectId>) {
     let mut state = SyncState::new(context.origin.clone(), &context.kinds);
     state.writes_status = context.writes_status;
+    let mut has_resources = false;
     loop {
-        let Some(batch) = queue.next(state.next_deadline()).await else {
+        let mut deadline = state.next_deadline();
+        if let Some(settled) = &context.settled
+            && !settled.initialized()
+        {
+            if has_resources && context.readiness.process.is_ready() && state.is_settled() {
+                let _ = settled.set(());
+            }
+            let soon = Instant::now() + SETTLE_INTERVAL;
+            deadline = Some(deadline.map_or(soon, |deadline| deadline.min(soon)));
+        }
+        let Some(batch) = queue.next(deadline).await else {
             return;
         };
         let started = Instant::now();
@@ -109,7 +128,10 @@ async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, Obje
         for event in batch.events {
             match event {
                 SyncEvent::Objects(kind, event) => state.on_object_event(kind, *event),
-                SyncEvent::ControlPlane(event) => state.on_control_plane_event(event),
+                SyncEvent::ControlPlane(event) => {
+                    has_resources |= event.is_complete;
+                    state.on_control_plane_event(event);
+                }
                 SyncEvent::States(event) => state.on_states(event, started),
             }
         }

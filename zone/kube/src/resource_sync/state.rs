@@ -133,6 +133,11 @@ impl SyncState {
             .min()
     }
 
+    /// See [`ControlPlaneWriter::is_settled`].
+    pub(crate) fn is_settled(&self) -> bool {
+        self.writer.is_settled()
+    }
+
     /// Tracks a new or changed object, and schedules its write.
     pub(crate) fn upsert(&mut self, kind: &'static Descriptor, object: Value) {
         let id = object_id(kind, &object);

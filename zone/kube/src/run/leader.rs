@@ -3,7 +3,6 @@
 //! A lost Lease stops all writes at once. The watches continue, because the usual cause is an
 //! overloaded API server, which listing everything again would keep overloaded.
 
-use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,12 +22,12 @@ use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink, unstored_endp
 use crate::gateway_instance::{self, InstanceContext};
 use crate::global_gateways::{self, GatewayCopier};
 use crate::leader_election::{LeaderElector, Term};
+use crate::placement::ControlPlanePods;
 use crate::pods::{self, PodContext, PodOrigin, PodTokenExchange};
-use crate::recovery::{StateSecret, restore_cluster_objects};
+use crate::recovery::StateSecret;
 use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
-use crate::{
-    ca_publisher, gateway_provisioner, ingress_address, join_tokens, placement, telemetry, webhook,
-};
+use crate::standby::Duty;
+use crate::{ca_publisher, gateway_provisioner, ingress_address, join_tokens, placement, webhook};
 
 /// Time without the Lease after which the controllers stop. Their pending work grows until then.
 const MAX_PAUSE: Duration = Duration::from_secs(300);
@@ -36,37 +35,30 @@ const MAX_PAUSE: Duration = Duration::from_secs(300);
 impl Replica {
     /// Lets the controllers write whenever this replica holds the Lease. Releases `hold` when
     /// another replica is the leader, or when the controllers' watches hold back readiness in its
-    /// place.
+    /// place. Returns if this replica must never lead, because its state is out of date.
     pub(super) async fn lead(
         &self,
         clients: &ControlPlaneClients,
         started: &Started,
         elector: &mut LeaderElector,
         mut hold: ReadinessHold,
-    ) -> Infallible {
-        hold.explain("the control plane node has no quorum");
-        clients.primary.client.wait_for_quorum().await;
-        if let Some(zone) = clients.zone() {
+    ) {
+        let prepare = async {
+            hold.explain("the control plane node has no quorum");
+            clients.primary.client.wait_for_quorum().await;
             hold.explain("the restored zone is receiving the cluster's objects");
-            let context = GatewayApiContext {
-                client: self.client.clone(),
-                leadership: Leadership::permanent(),
-                scope: self.scope.clone(),
-                readiness: WatchReadiness::default(),
-                control_plane: zone.client.clone(),
-                origin: started.origin.clone(),
-                is_shared: clients.is_shared(),
-                provisioner: Some(ProvisionerLink::default()),
-                events: None,
-            };
-            let origin = pod_origin(&started.origin, zone);
-            Box::pin(restore_cluster_objects(&zone.data_dir, context, origin)).await;
-        }
+            Box::pin(self.catch_up(clients, started)).await
+        };
+        let mut forwarding = tokio::select! {
+            forwarding = prepare => forwarding,
+            never = elector.watch() => match never {},
+        };
+        self.set_duty(Duty::Serving);
         hold.explain("the Lease has not been read");
         let (is_leader, leadership) = Leadership::new();
         let set_leader = |value| {
             is_leader.send_replace(value);
-            telemetry::set_leader(value);
+            self.set_duty(if value { Duty::Leading } else { Duty::Serving });
         };
         let mut controllers = JoinSet::new();
         let mut last_term = Term::default();
@@ -76,6 +68,17 @@ impl Replica {
                 None => hold.release(),
             };
             let term = wait_paused(elector.acquire(on_wait), &mut controllers).await;
+            if term != last_term
+                && let Some(standby) = &self.standby
+            {
+                tokio::select! {
+                    is_superseded = standby.is_superseded() => if is_superseded {
+                        return;
+                    },
+                    () = elector.hold() => continue,
+                }
+            }
+            forwarding.shutdown().await;
             if term != last_term && elector.was_recently_disconnected() {
                 // The caches may lack objects that another leader has written to the control plane.
                 // Their resources would be deleted.
@@ -159,16 +162,28 @@ impl Replica {
                 flags.namespace.clone(),
                 stateful_set.clone(),
             ));
+        }
+        if let Some(name) = flags
+            .stateful_set
+            .as_ref()
+            .or(flags.standby.deployment.as_ref())
+        {
+            let replicas = ControlPlanePods {
+                namespace: flags.namespace.clone(),
+                name: name.clone(),
+                needs_quorum: flags.stateful_set.is_some(),
+            };
             tasks.spawn(placement::run(
                 client.clone(),
                 clients.primary.client.fenced_by(leadership),
-                flags.namespace.clone(),
-                stateful_set.clone(),
+                replicas,
+                clients.zone().map(|_| self.scope.clone()),
             ));
             for node in std::iter::once(&clients.primary).chain(&clients.zone) {
                 let secret = StateSecret::new(
                     client.clone(),
                     &flags.namespace,
+                    &self.identity,
                     node.status.role,
                     &node.data_dir,
                 );
@@ -237,6 +252,7 @@ impl Replica {
                 writes_status: !replaces_kuma,
                 origin: origin.clone(),
                 events: events.clone(),
+                settled: None,
             };
             let start = move || resource_sync::start(context.clone());
             tasks.spawn(supervise(resource_sync::CONTROLLER, start));
@@ -310,7 +326,7 @@ async fn wait_paused<T>(acquire: impl Future<Output = T>, controllers: &mut Join
     acquire.await
 }
 
-fn pod_origin(origin: &ClusterOrigin, zone: &ConnectedControlPlane) -> PodOrigin {
+pub(super) fn pod_origin(origin: &ClusterOrigin, zone: &ConnectedControlPlane) -> PodOrigin {
     PodOrigin {
         cluster: origin.cluster.clone(),
         zone: zone.status.name.clone(),
@@ -320,7 +336,7 @@ fn pod_origin(origin: &ClusterOrigin, zone: &ConnectedControlPlane) -> PodOrigin
 
 /// Starts a controller at once. The returned future runs it, and restarts it with backoff if it
 /// exits or panics, without affecting the others. It never ends.
-fn supervise<F>(name: &'static str, start: impl Fn() -> F) -> impl Future<Output = ()>
+pub(super) fn supervise<F>(name: &'static str, start: impl Fn() -> F) -> impl Future<Output = ()>
 where
     F: Future<Output = ()>,
 {

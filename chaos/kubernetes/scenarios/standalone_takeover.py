@@ -1,22 +1,23 @@
-"""After a standalone control plane loses its volume, it has the same CAs, and no request fails."""
+"""When the standby of a standalone control plane takes over, it has the same CAs and revocations, also after a rotation, and no request fails."""
+
+import json
 
 import pytest
 
-from chaos.kubernetes.chart import KUMA_API, ROUTE, gateway_address, lose_volumes, torii, wait_until_saved
+from chaos.kubernetes.chart import KUMA_API, ROUTE, control_plane, gateway_address, replace_control_plane, torii, wait_for_control_plane
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
-
-POD = "torii-control-plane-0"
+from chaos.kubernetes.pod import ExecError
 
 
 @pytest.mark.group("mesh", order=6)
 @pytest.mark.main
-def test_standalone_volume_loss(cluster):
+def test_standalone_takeover(cluster):
     address, ca, proxies = gateway_address(cluster), torii(cluster, "global ca --bundle"), proxy_containers(cluster)
-    wait_until_saved(cluster, "global", "global/recovery/state.backup")
-    wait_until_saved(cluster, "zone", "zone-default/own.backup")
+    check_writes(cluster)
     route = ROUTE.replace("edge-gateway-route", "new-volume").replace("value: /", "value: /new-volume")
     with BackgroundTraffic(address, "first"):
-        lose_volumes(cluster, POD)
+        torii(cluster, "global mesh-ca default --rotate")
+        replace_control_plane(cluster)
         cluster.kubectl("apply -f -", route)
         cluster.wait_until("a new route reaches the backend", lambda: http_get(address, "/new-volume") == "first")
     assert torii(cluster, "global ca --bundle") == ca
@@ -30,6 +31,23 @@ def test_standalone_volume_loss(cluster):
     cluster.kubectl("delete pods -n kuma-demo -l app=demo-app")
     cluster.wait_until("the gateway reaches a new backend pod", lambda: http_get(address) == "first")
     cluster.kubectl("delete -f -", route)
+
+
+def check_writes(cluster):
+    """A write is refused, or outlasts a pod that is lost right after the acknowledgment."""
+    active = control_plane(cluster)
+    with pytest.raises(ExecError, match="kubectl apply"):
+        active.container("global").exec(["sh", "-c", "echo '{type: Mesh, name: lost}' | torii apply -f -"])
+    with pytest.raises(ExecError, match="kubectl delete"):
+        torii(cluster, "delete meshgatewayroute edge-gateway-route")
+    torii(cluster, "generate user-token --name leaver --valid-for 1h")
+    torii(cluster, "tokens revoke --name leaver")
+    active.simulate_node_failure()
+    cluster.wait_until("the standby takes over", lambda: control_plane(cluster).name != active.name)
+    tokens = json.loads(torii(cluster, "tokens list -o json"))["tokens"]
+    assert [token["revoked"] for token in tokens if token["name"] == "leaver"] == [True], tokens
+    cluster.kubectl(f"delete pod -n {active.namespace} {active.name} --grace-period=1 --ignore-not-found")
+    wait_for_control_plane(cluster)
 
 
 def proxy_containers(cluster):
