@@ -385,8 +385,19 @@ SUITES = [
     rollouts("gate", "test_gate", "bad changes"),
     rollouts("changes", "test_changes", "good changes"),
     rollouts("faults", "not (test_gate or test_changes)", "faults and commands"),
-    scenarios("nodes", "nodes", "three nodes behind a load balancer with health checks", GATEWAY_API),
-    scenarios("shared", "shared", "a global control plane and a zone in one cluster, and a zone without a quorum", GATEWAY_API),
+    Suite(
+        "kubernetes-nodes",
+        "on real clusters: random disruptions of three nodes behind a load balancer, counted in target/bench/kubernetes-nodes.json "
+        "(EVENTS=20 for each installation; SEED=1; INSTALLATIONS='nodes zone_nodes'; BIN_DIR=directory)",
+        'export TORII_NODES_EVENTS="${EVENTS:-20}" TORII_NODES_SEED="$SEED" TORII_NODES_RESULTS="$PWD/target/bench/kubernetes-nodes.json" && '
+        f'rm -f "$TORII_NODES_RESULTS" && {RUN_SCENARIOS}="${{INSTALLATIONS:-nodes zone_nodes}}"',
+        inputs=f"{KUBERNETES} {GATEWAY_API}",
+        seconds=480,
+        needs=CLUSTER,
+        short="EVENTS=2 INSTALLATIONS=nodes",
+        lane=CLUSTER_LANE,
+    ),
+    scenarios("shared", "shared join", "a global control plane and a zone in one cluster, a zone without a quorum, and a cluster that joins", GATEWAY_API),
     scenarios("faults", "faults", "a chart upgrade, an API server outage and crashes"),
     scenarios("gateways", "gateways", "Kuma's gateways, dual stack and autoscaling"),
     scenarios("ingress", "ingress", "Gateway API as an ingress", GATEWAY_API),

@@ -7,11 +7,11 @@ rest are IPv4-only.
 import pytest
 
 from chaos.kubernetes.chart import install_standalone
-from chaos.kubernetes.gateway_api import install_with_gateway_api
+from chaos.kubernetes.gateway_api import install_gateway_api, install_with_gateway_api
 from chaos.kubernetes.kuma import KumaZones
 from chaos.kubernetes.network import DualStackNetwork, Ipv6Network
 from chaos.kubernetes.scenarios.upgrade import install_previous_chart
-from chaos.kubernetes.zones import install_one_zone, install_zones
+from chaos.kubernetes.zones import install_one_zone, install_shared, install_zones
 
 # Each group has its own session.
 group = pytest.fixture(scope="session")
@@ -77,6 +77,19 @@ def tenants_group(clusters):
 @group
 def nodes_group(clusters):
     return install_with_gateway_api(clusters.start(nodes=3), has_defaults=True)
+
+
+@group
+def zone_nodes_group(clusters):
+    cluster = clusters.start(nodes=3)
+    install_gateway_api(cluster)
+    install_shared(cluster)
+    return cluster
+
+
+@group
+def join_group(clusters):
+    return install_with_gateway_api(clusters.start())
 
 
 @group

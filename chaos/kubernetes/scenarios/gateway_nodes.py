@@ -1,60 +1,150 @@
-"""On three nodes behind a load balancer with health checks, a Gateway outlasts a restart, a drain and a crash."""
+"""On three nodes behind a load balancer with health checks, a Gateway outlasts random disruptions.
+
+TORII_NODES_EVENTS is the number of events for each installation, and TORII_NODES_SEED chooses them. The first two are
+always the drain and the crash of the node that has the Lease. The counts are added to the file TORII_NODES_RESULTS.
+"""
+
+import collections
+import fcntl
+import json
+import os
+import random
+import time
 
 import pytest
 
-from chaos.kubernetes.chart import SYSTEM_NAMESPACE
-from chaos.kubernetes.clients import BackgroundTraffic, http_get
-from chaos.kubernetes.gateway_api import GATEWAY_API, application, apply, gateway, programmed_address, route
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE, load_balancer_address
+from chaos.kubernetes.disruptions import FAULTS, PLANNED
+from chaos.kubernetes.gateway_api import application, apply, gateway, programmed_address, resource, route
+from chaos.kubernetes.observer import MAX_WRONG_SECONDS, Observer
+from chaos.kubernetes.scenarios.gateway_api_certificate import store_certificate
 
-DRAIN = "--ignore-daemonsets --delete-emptydir-data --timeout=5m"
-
-
-def gateway_nodes(cluster):
-    pods = cluster.api.get("/api/v1/namespaces/default/pods?labelSelector=torii.io/deployment%3Dedge-torii")["items"]
-    return sorted(pod["spec"].get("nodeName", "") for pod in pods if "deletionTimestamp" not in pod["metadata"])
-
-
-def wait_for_rollouts(cluster):
-    for name in ("edge-torii", "shop"):
-        cluster.kubectl(f"rollout status deployment {name} --timeout=5m")
-    pods = lambda: cluster.api.get("/api/v1/namespaces/default/pods")["items"]
-    cluster.wait_until("the old pods are gone", lambda: not any("deletionTimestamp" in pod["metadata"] for pod in pods()))
-
-
-def route_conditions(cluster):
-    [parent] = cluster.api.get(f"{GATEWAY_API}/namespaces/default/httproutes/shop")["status"]["parents"]
-    return {condition["status"] for condition in parent["conditions"]}
+# A fault lasts long enough for a wrong condition to count.
+FAULT_SECONDS = MAX_WRONG_SECONDS + 20
+# With fewer, the share of the requests that the balancer sends to a lost node is a matter of chance.
+MIN_FAULTS_FOR_RATIO = 10
 
 
 @pytest.mark.group("nodes")
-def test_gateway_nodes(cluster):
-    apply(cluster, *application("shop", replicas=3, shutdown_seconds=5), gateway("edge"), route("shop", {"name": "edge"}, "shop"))
-    address = programmed_address(cluster, "edge")
-    wait_for_rollouts(cluster)
-    assert len(set(gateway_nodes(cluster))) == 2
-    cluster.wait_until("the load balancer has settled", lambda: all(http_get(address, port=80) == "shop" for _ in range(30)))
-    control_plane = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0").spec["nodeName"]
-    choose_node = lambda: next(name for name in gateway_nodes(cluster) if name != control_plane)
+def test_default_installation(cluster):
+    run_events(cluster, "default")
 
-    with BackgroundTraffic(address, "shop", port=80):
-        # On a small cluster, a new pod would often get the node of the old one.
-        node = choose_node()
-        cluster.kubectl(f"cordon {node}")
-        cluster.kubectl("rollout restart deployment edge-torii shop")
-        wait_for_rollouts(cluster)
-        cluster.kubectl(f"uncordon {node}")
 
-        node = choose_node()
-        cluster.kubectl(f"drain {node} {DRAIN}")
-        cluster.kubectl(f"uncordon {node}")
-        wait_for_rollouts(cluster)
-    assert len(set(gateway_nodes(cluster))) == 2
+@pytest.mark.group("zone_nodes")
+def test_global_and_zone(cluster):
+    run_events(cluster, "global and zone")
 
-    node = choose_node()
-    cluster.workers[node].crash()
-    cluster.wait_until("Kubernetes has noticed", lambda: cluster.condition(f"/api/v1/nodes/{node}", "Ready")[0] != "True")
-    # The dead pod is still there. A new version of the route needs every proxy that counts.
-    apply(cluster, route("shop", {"name": "edge"}, "shop", "/new"))
-    cluster.wait_until("the other pod serves the change", lambda: {http_get(address, port=80) for _ in range(10)} == {"404"})
-    cluster.wait_until("the route's conditions hold", lambda: route_conditions(cluster) == {"True"})
-    assert node in gateway_nodes(cluster)
+
+def run_events(cluster, installation):
+    seed = int(os.environ.get("TORII_NODES_SEED") or 1)
+    rng, events = random.Random(f"{seed} {installation}"), []
+    with start_gateway(cluster) as observer:
+        assert recovers(cluster, observer)
+        for name in choose_events(rng, int(os.environ.get("TORII_NODES_EVENTS") or 2)):
+            # Half of the events hit the node that matters most.
+            node = leader_node(cluster) if len(events) < 2 or rng.random() < 0.5 else rng.choice(sorted(cluster.workers))
+            events.append(run_event(cluster, observer, name, node) | {"installation": installation, "seed": seed})
+            print(f"  {json.dumps(events[-1])}", flush=True)
+            if not events[-1]["recovered"]:
+                break
+    record(events)
+    totals = count(events)
+    assert [totals[key] for key in ("planned_failures", "manual_steps", "wrong_conditions")] == [0, 0, 0], totals
+    if sum(event["event"] in FAULTS for event in events) >= MIN_FAULTS_FOR_RATIO:
+        assert totals["crash_failure_ratio"] <= 1, totals
+
+
+def choose_events(rng, number):
+    """Every kind comes once before any is repeated."""
+    names = ["drain", "crash"]
+    others = [name for name in PLANNED | FAULTS if name not in names]
+    while len(names) < number:
+        names += rng.sample(others, len(others))
+        others = list(PLANNED | FAULTS)
+    return names[:number]
+
+
+def start_gateway(cluster):
+    store_certificate(cluster, "site")
+    plain = {"name": "http", "port": 80, "protocol": "HTTP"}
+    secure = {"name": "https", "port": 443, "protocol": "HTTPS", "tls": {"certificateRefs": [{"name": "site"}]}}
+    deployment, service = application("shop", replicas=3, shutdown_seconds=5)
+    balanced = resource("v1", "Service", "plain", service["spec"] | {"type": "LoadBalancer"})
+    apply(cluster, deployment, service, balanced, gateway("edge", plain, secure), route("shop", {"name": "edge"}, "shop"))
+    return Observer(cluster, programmed_address(cluster, "edge"), load_balancer_address(cluster, "default", "plain"))
+
+
+def leader_node(cluster):
+    lease = cluster.api.get(f"/apis/coordination.k8s.io/v1/namespaces/{SYSTEM_NAMESPACE}/leases/torii-kube")
+    return cluster.node.pod(SYSTEM_NAMESPACE, lease["spec"]["holderIdentity"]).spec["nodeName"]
+
+
+def run_event(cluster, observer, name, node):
+    start, wrong = time.monotonic(), len(observer.wrong_conditions)
+    with (PLANNED | FAULTS)[name](cluster, node):
+        # A proxy with stale endpoints looks healthy until the pods move: at once, and after Kubernetes has noticed the fault.
+        for seconds in (60, FAULT_SECONDS - 60) if name in FAULTS else (0,):
+            cluster.kubectl("rollout restart deployment shop", check=name != "api-outage")
+            time.sleep(seconds)
+    recovered = recovers(cluster, observer)
+    return {
+        "event": name,
+        "node": node,
+        "seconds": round(time.monotonic() - start),
+        "requests": len(observer.outcomes("gateway", start)),
+        "gateway": collections.Counter(observer.failures("gateway", start)),
+        "plain": collections.Counter(observer.failures("plain", start)),
+        "recovered": recovered,
+        "wrong_conditions": observer.wrong_conditions[wrong:],
+    }
+
+
+def recovers(cluster, observer):
+    """Returns whether everything becomes ready and quiet without help."""
+
+    def is_settled():
+        pods = cluster.api.get("/api/v1/pods")["items"]
+        workloads = [item for kind in ("deployments", "statefulsets") for item in cluster.api.get(f"/apis/apps/v1/{kind}")["items"]]
+        return (
+            not any("deletionTimestamp" in pod["metadata"] for pod in pods)
+            and all(map(is_rolled_out, workloads))
+            and all(cluster.condition(f"/api/v1/nodes/{name}", "Ready")[0] == "True" for name in cluster.workers)
+            and leader_node(cluster)
+            and not observer.false_conditions()
+            and observer.is_quiet()
+        )
+
+    try:
+        cluster.wait_until("everything has recovered", is_settled, interval=1, quiet=True)
+    except AssertionError as error:
+        print(f"  {error}", flush=True)
+        return False
+    return True
+
+
+def is_rolled_out(workload):
+    status = workload["status"]
+    counts = {status.get(key) for key in ("replicas", "updatedReplicas", "availableReplicas")}
+    return status["observedGeneration"] == workload["metadata"]["generation"] and counts == {workload["spec"]["replicas"]}
+
+
+def count(events):
+    failed = lambda path, names: sum(sum(event[path].values()) for event in events if event["event"] in names)
+    return {
+        "planned_failures": failed("gateway", PLANNED),
+        "crash_failure_ratio": round(failed("gateway", FAULTS) / max(failed("plain", FAULTS), 1), 2),
+        "manual_steps": sum(not event["recovered"] for event in events),
+        "wrong_conditions": sum(len(event["wrong_conditions"]) for event in events),
+    }
+
+
+def record(events):
+    """Adds to the events of the other installation, which runs in another process."""
+    if path := os.environ.get("TORII_NODES_RESULTS"):
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with open(path, "a+") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            file.seek(0)
+            events = json.loads(file.read() or "{}").get("events", []) + events
+            file.truncate(0)
+            json.dump(count(events) | {"events": events}, file, indent=1)

@@ -1,0 +1,74 @@
+"""What can happen to a cluster of several nodes. Each disruption is a context manager, which ends it on exit."""
+
+import contextlib
+import itertools
+
+from chaos.harness.files import REPO_ROOT
+from chaos.kubernetes.zones import GLOBAL_NAMESPACE
+
+DRAIN = "--ignore-daemonsets --delete-emptydir-data --timeout=5m"
+# The registry has the same images under this tag and under the chart's.
+TAGS = itertools.cycle(["0.0.1", ""])
+
+
+@contextlib.contextmanager
+def drain(cluster, node):
+    cluster.kubectl(f"drain {node} {DRAIN}")
+    yield
+    cluster.kubectl(f"uncordon {node}")
+
+
+@contextlib.contextmanager
+def rollout(cluster, node):
+    # On a small cluster, a new pod would often get the node of the old one.
+    cluster.kubectl(f"cordon {node}")
+    cluster.kubectl("rollout restart deployment edge-torii")
+    yield
+    cluster.kubectl("rollout status deployment edge-torii --timeout=5m")
+    cluster.kubectl(f"uncordon {node}")
+
+
+@contextlib.contextmanager
+def upgrade(cluster, _):
+    tag = next(TAGS)
+    releases = [line.split()[:2] for line in cluster.helm("list", "--all-namespaces", "--no-headers").stdout.splitlines()]
+    for name, namespace in sorted(releases, key=lambda release: release[1] != GLOBAL_NAMESPACE):
+        values = f"image.tag={tag},dataPlane.image.tag={tag}"
+        cluster.helm("upgrade", name, REPO_ROOT / "deploy/helm/torii", "--namespace", namespace, "--reuse-values", "--set-string", values)
+    yield
+
+
+@contextlib.contextmanager
+def crash(cluster, node):
+    cluster.workers[node].crash()
+    yield
+    cluster.boot(int(node.removeprefix("node")))
+
+
+@contextlib.contextmanager
+def replacement(cluster, node):
+    cluster.workers[node].crash()
+    yield
+    cluster.replace(node)
+
+
+@contextlib.contextmanager
+def api_outage(cluster, _):
+    # No pod can move during the outage, so it interrupts a move.
+    cluster.kubectl("rollout restart deployment shop")
+    cluster.stop_api_server()
+    yield
+    cluster.start_api_server()
+
+
+def partition(others):
+    return lambda cluster, node: cluster.workers[node].cut_off(others)
+
+
+PLANNED = {"drain": drain, "rollout": rollout, "upgrade": upgrade}
+FAULTS = {
+    "crash": crash,
+    "replacement": replacement,
+    "api-outage": api_outage,
+    **{f"cut-{others}": partition(others) for others in ("all", "api", "peers")},
+}

@@ -1,0 +1,41 @@
+"""A Gateway follows a Service's `trafficDistribution`, and status warns when one node has all its pods."""
+
+import json
+
+import pytest
+
+from chaos.kubernetes.chart import torii
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, resource, route
+from chaos.kubernetes.pod import Pod
+
+
+@pytest.mark.group("nodes", order=1)
+def test_traffic_distribution(cluster):
+    deployment, service = application("near")
+    pod = deployment["spec"]["template"]
+    pod["spec"]["containers"][0]["command"][-1] = "$(NODE)"
+    pod["spec"]["containers"][0]["env"] = [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}]
+    on_each_node = resource("apps/v1", "DaemonSet", "near", {"selector": deployment["spec"]["selector"], "template": pod})
+    quick = resource("torii.io/v1alpha1", "GatewayParameters", "near", {"loadBalancerDelaySeconds": 0})
+    infrastructure = {"parametersRef": {"group": "torii.io", "kind": "GatewayParameters", "name": "near"}}
+    apply(cluster, on_each_node, service, quick, gateway("near", infrastructure=infrastructure), route("near", {"name": "near"}, "near"))
+    programmed_address(cluster, "near")
+
+    def has_answers(expected):
+        items = cluster.api.get("/api/v1/namespaces/default/pods?labelSelector=torii.io/deployment%3Dnear-torii")["items"]
+        pods = [Pod(cluster.node, item) for item in items]
+        return len(pods) == 2 and all({http_get(pod.address, port=80) for _ in range(30)} == expected(pod.spec["nodeName"]) for pod in pods)
+
+    for value in ("PreferClose", None, "PreferSameNode"):
+        cluster.api.merge_patch("/api/v1/namespaces/default/services/near", {"spec": {"trafficDistribution": value}})
+        cluster.wait_until(f"the gateways follow {value}", lambda: has_answers(lambda node: {node} if value else set(cluster.workers)))
+
+    warnings = lambda: [found["reason"] for found in json.loads(torii(cluster, "status -o json")).get("problems", []) if found["code"] == "NotFaultTolerant"]
+    assert warnings() == []
+    cluster.kubectl("cordon node2 node3")
+    cluster.kubectl("delete pods --wait=false -l torii.io/deployment=near-torii")
+    cluster.wait_until("status warns", lambda: any("default/near-torii run on the Kubernetes node node1" in text for text in warnings()))
+    cluster.kubectl("uncordon node2 node3")
+    cluster.kubectl("delete daemonset near")
+    delete_all(cluster)
