@@ -355,7 +355,7 @@ SUITES = [
         "only the tests of test-edge that get certificates from Pebble (MINUTES=n)",
         f"{RUN_EDGE} test_certificates",
         inputs=f"common/issuers global/src/reconcilers/acme* {LOCAL_HARNESS} chaos/edge/conftest.py chaos/edge/test_certificates.py "
-        "chaos/edge/name_server.py docs/guides/security/automatic-certificates.md",
+        "docs/guides/security/automatic-certificates.md",
         seconds=480,
         needs=EDGE,
         short="MINUTES=2",

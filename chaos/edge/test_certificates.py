@@ -12,12 +12,13 @@ import time
 import pytest
 from cryptography import x509
 
-from chaos.edge.name_server import ADDRESS, CHALLENGE, DELEGATED, NameServer
 from chaos.harness.clients import HOST, open_socket
+from chaos.harness.name_server import CHALLENGE, DELEGATED, NameServer
 from chaos.harness.wait import wait_until
 from chaos.local.deployment import Process
 from chaos.local.resources import GATEWAY_API, Site, ca_bundle, from_guide, kubernetes, policy, secret
 
+ADDRESS = "127.0.0.153"
 DIRECTORY = "https://localhost:14000/dir"
 OTHER = "blog.example.com"
 REFUSED = "refused.test"
@@ -57,7 +58,7 @@ def start_pebble(deployment, hosts):
 
 @pytest.fixture
 def name_server(deployment):
-    server = NameServer()
+    server = NameServer(ADDRESS, lambda *command: Process("knot", *command))
     yield server
     server.close()
 

@@ -18,6 +18,7 @@ import time
 import pytest
 
 from chaos.edge import backends
+from chaos.harness.files import REPO_ROOT
 from chaos.kubernetes.cluster import TEST_DIR, Clusters, is_isolated, prepare
 from chaos.kubernetes.gateway_api import download, integrations, pebble
 
@@ -75,6 +76,8 @@ def pytest_runtestloop(session):
     download("crds")
     if any(item.get_closest_marker("integrations") for item in session.items):
         integrations()
+    if any(item.get_closest_marker("acme") for item in session.items):
+        subprocess.run([REPO_ROOT / ".ci/install", "bind9-dnsutils", "knot"], check=True)
         pebble()
     if "policies" in groups:
         backends.install()

@@ -10,6 +10,7 @@ from chaos.kubernetes.chart import install_standalone
 from chaos.kubernetes.gateway_api import install_gateway_api, install_with_gateway_api
 from chaos.kubernetes.kuma import KumaZones
 from chaos.kubernetes.network import DualStackNetwork, Ipv6Network
+from chaos.kubernetes.scenarios.acme_takeover import DNS_ADDRESS
 from chaos.kubernetes.scenarios.upgrade import install_previous_chart
 from chaos.kubernetes.zones import install_one_zone, install_shared, install_zones
 
@@ -101,8 +102,8 @@ def policies_group(clusters):
 def production_group(clusters):
     value = "gatewayApi.parameters.resources.requests.cpu=11m"
     cluster = clusters.start()
-    # Pebble runs on the node.
-    networks = f"controlPlane.envVars.TORII_ZONE_TENANT_NETWORKS={cluster.network.node_ip}/32"
+    # Pebble and Knot run on the node.
+    networks = f"controlPlane.envVars.TORII_ZONE_TENANT_NETWORKS={cluster.network.node_ip}/32\\,{DNS_ADDRESS}/32"
     return install_with_gateway_api(cluster, value, networks, flags=["--wait", "--timeout=9m"])
 
 

@@ -9,15 +9,13 @@ import tempfile
 from pathlib import Path
 
 from chaos.harness.wait import wait_until
-from chaos.local.deployment import Process
 
-ADDRESS = "127.0.0.153"
 CHALLENGE, DELEGATED = "_acme-challenge.example.com.", "shop.challenges.example.com."
 # The wildcard also matches CHALLENGE while that has no record, which must not be taken for a delegation.
 ZONE = f"""$TTL 1
 @ SOA ns hostmaster 1 60 60 600 1
 @ NS ns
-ns A {ADDRESS}
+ns A {{address}}
 * CNAME ns
 _acme-challenge.shop CNAME {DELEGATED}
 challenges TXT "delegated records"
@@ -25,17 +23,18 @@ challenges TXT "delegated records"
 
 
 class NameServer:
-    """Its key may change only the TXT records of CHALLENGE and DELEGATED."""
+    """Its key may change only the TXT records of CHALLENGE and DELEGATED. `spawn` starts a command, and returns its process."""
 
-    def __init__(self):
+    def __init__(self, address, spawn):
+        self.address = address
         self.key = base64.b64encode(os.urandom(32)).decode()
         # The path of the control socket must be short.
         self.directory = tempfile.TemporaryDirectory()
         path = Path(self.directory.name)
-        (path / "example.com.zone").write_text(ZONE)
+        (path / "example.com.zone").write_text(ZONE.format(address=address))
         (path / "knot.conf").write_text(f"""
 server:
-    listen: {ADDRESS}@53
+    listen: {self.address}@53
     rundir: {path}
 database:
     storage: {path}
@@ -55,7 +54,7 @@ zone:
     storage: {path}
     acl: challenges
 """)
-        self.process = Process("knot", "/usr/sbin/knotd", "--config", path / "knot.conf")
+        self.process = spawn("/usr/sbin/knotd", "--config", path / "knot.conf")
         wait_until(lambda: self.texts("challenges.example.com."))
 
     def close(self):
@@ -63,11 +62,11 @@ zone:
         self.directory.cleanup()
 
     def texts(self, name):
-        output = subprocess.run(["dig", "+short", "+tcp", f"@{ADDRESS}", name, "TXT"], capture_output=True, text=True, check=False).stdout
+        output = subprocess.run(["dig", "+short", "+tcp", f"@{self.address}", name, "TXT"], capture_output=True, text=True, check=False).stdout
         return [line.strip('"') for line in output.splitlines() if line.startswith('"')]
 
     def update(self, action, name, value):
-        script = f'server {ADDRESS}\nzone example.com\nkey hmac-sha256:torii {self.key}\nupdate {action} {name} 1 TXT "{value}"\nsend\n'
+        script = f'server {self.address}\nzone example.com\nkey hmac-sha256:torii {self.key}\nupdate {action} {name} 1 TXT "{value}"\nsend\n'
         subprocess.run(["nsupdate", "-v"], input=script, text=True, check=True)
 
     def webhook(self, calls):
