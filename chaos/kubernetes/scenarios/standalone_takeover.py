@@ -42,10 +42,12 @@ def check_writes(cluster):
         torii(cluster, "delete meshgatewayroute edge-gateway-route")
     torii(cluster, "generate user-token --name leaver --valid-for 1h")
     torii(cluster, "tokens revoke --name leaver")
+    torii(cluster, "generate user-token --name joiner --valid-for 1h")
     active.simulate_node_failure()
     cluster.wait_until("the standby takes over", lambda: control_plane(cluster).name != active.name)
     tokens = json.loads(torii(cluster, "tokens list -o json"))["tokens"]
-    assert [token["revoked"] for token in tokens if token["name"] == "leaver"] == [True], tokens
+    revoked = {token["name"]: token.get("revoked", False) for token in tokens}
+    assert (revoked.get("leaver"), revoked.get("joiner")) == (True, False), tokens
     cluster.kubectl(f"delete pod -n {active.namespace} {active.name} --grace-period=1 --ignore-not-found")
     wait_for_control_plane(cluster)
 

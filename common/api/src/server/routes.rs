@@ -244,7 +244,11 @@ async fn authorize(
         && matches!(
             action,
             Action::WriteResource(_)
+                | Action::GenerateUserToken
+                | Action::GenerateDataplaneToken
                 | Action::ManageTokens
+                | Action::AcceptGlobal
+                | Action::AcceptZone
                 | Action::ManageMembers
                 | Action::ManageStore
         );

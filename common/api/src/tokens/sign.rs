@@ -11,7 +11,7 @@ use torii_audit::note;
 use torii_auth::keys::FIRST_ZONE_SERIAL;
 use torii_auth::{
     Claims, DataplaneClaims, IssueError, SigningKey, TokenFamily, TokenKind, UserClaims,
-    ZoneClaims, token,
+    ZoneClaims, ZoneScope, token,
 };
 use torii_resource::Mode;
 use torii_store::{Error as StoreError, Proposal};
@@ -70,7 +70,12 @@ pub(crate) async fn zone_token(
     };
     let permissions = claims.scope.clone();
     let subject = (claims.zone.as_str(), "", permissions);
-    issue(request, &claims, lifetime, body.no_renewal, subject).await
+    let jwt = issue(request, &claims, lifetime, body.no_renewal, subject).await?;
+    // The zone in a pod without a volume needs its token before anything can be saved.
+    if claims.scope != [ZoneScope::ControlPlane.as_str()] {
+        crate::ephemeral::wait_until_saved(&request.api, &request.principal).await?;
+    }
+    Ok(jwt)
 }
 
 pub(crate) async fn user_token(
