@@ -11,7 +11,7 @@ mod state_secret;
 pub(crate) use dir_watch::DirWatcher;
 pub(crate) use prepare_node::prepare_node;
 pub(crate) use probe::{responds_ok, wait_until_ready};
-pub(crate) use state_secret::StateSecret;
+pub(crate) use state_secret::{StateSecret, cluster_id};
 
 use crate::cluster::ApiError;
 

@@ -12,7 +12,6 @@ use std::time::Duration;
 use axum::routing::get;
 use futures::FutureExt as _;
 use http::StatusCode;
-use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio::sync::SetOnce;
 use tokio::sync::watch::Sender;
@@ -383,15 +382,13 @@ fn gateway_settings(
     }
 }
 
-/// Returns the cluster ID, which is the UID of the control plane's namespace. Retries until it
-/// succeeds.
+/// Returns the [ID of the cluster](recovery::cluster_id). Retries until it succeeds.
 async fn cluster_id(client: &Client, namespace: &str) -> String {
-    let namespaces = Api::<Namespace>::all(client.clone());
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
     loop {
-        match namespaces.get_opt(namespace).await.map_err(ApiError::from) {
-            Ok(Some(object)) => return object.metadata.uid.unwrap_or_default(),
-            Ok(None) => tracing::warn!(
+        match recovery::cluster_id(client, namespace).await {
+            Ok(id) => return id,
+            Err(error) if error.is_not_found() => tracing::warn!(
                 namespace,
                 "namespace not found; set --namespace to the control plane's namespace"
             ),

@@ -12,12 +12,13 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::core::ObjectMeta;
 use kube::{Api, Client, ResourceExt as _};
 use torii_api_types::maintenance::{AWAITS_CLUSTER_FILE, SAVE_REQUEST_PREFIX};
 use torii_api_types::status::ControlPlaneRole;
 use torii_auth::tls::write_private;
+use torii_resource::meta::label;
 use torii_runtime::Backoff;
 
 use super::StateError;
@@ -78,6 +79,27 @@ impl Layout {
             missing: missing.to_owned(),
         }
     }
+}
+
+/// Returns the ID that marks the resources of this cluster: the UID that the control plane's namespace had when the
+/// state was first saved. A state that is restored into a new namespace or cluster thus still owns its resources.
+pub(crate) async fn cluster_id(client: &Client, namespace: &str) -> Result<String, ApiError> {
+    let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+    for layout in [ZONE, GLOBAL] {
+        let found = secrets.get_metadata_opt(layout.secret).await;
+        let secret = match found.map_err(ApiError::from) {
+            // The check of the permissions reports this, and comes later.
+            Err(error) if error.is_forbidden() => None,
+            found => found?,
+        };
+        if let Some(id) =
+            secret.and_then(|secret| secret.annotations().get(label::CLUSTER).cloned())
+        {
+            return Ok(id);
+        }
+    }
+    let namespace = Api::<Namespace>::all(client.clone()).get(namespace).await?;
+    Ok(namespace.metadata.uid.unwrap_or_default())
 }
 
 /// Copies one control plane's files to its Secrets and back.
@@ -291,12 +313,17 @@ impl StateSecret {
             (MANAGED_BY_LABEL.to_owned(), FIELD_MANAGER.to_owned()),
             (STATE_LABEL.to_owned(), self.role.as_str().to_owned()),
         ];
+        let cluster = cluster_id(&self.client, &self.namespace).await?;
+        let annotations = [
+            (WRITER_ANNOTATION.to_owned(), self.identity.clone()),
+            (label::CLUSTER.to_owned(), cluster),
+        ];
         let secret = Secret {
             metadata: ObjectMeta {
                 name: Some(name.to_owned()),
                 namespace: Some(self.namespace.clone()),
                 labels: Some(labels.into()),
-                annotations: Some([(WRITER_ANNOTATION.to_owned(), self.identity.clone())].into()),
+                annotations: Some(annotations.into()),
                 ..ObjectMeta::default()
             },
             data: Some(data),
@@ -338,10 +365,27 @@ mod tests {
                 log.push((uri.path().to_owned(), body));
             }
             let stored = log.iter().rfind(|(path, _)| path == uri.path());
-            let object = stored.map_or("{}", |(_, object)| object.as_str());
-            std::future::ready((StatusCode::OK, object.to_owned()))
+            // After each write, the namespace is a new one.
+            let other = format!(r#"{{"metadata": {{"uid": "uid-{}"}}}}"#, log.len());
+            let object = stored.map_or(other, |(_, object)| object.clone());
+            std::future::ready((StatusCode::OK, object))
         };
         stub_client(Router::new().fallback(handler))
+    }
+
+    #[tokio::test]
+    async fn cluster_id_outlasts_its_namespace() {
+        let (client, dir) = (failing_after(2), tempfile::tempdir().unwrap());
+        let role = ControlPlaneRole::Zone;
+        let secret = StateSecret::new(client.clone(), "system", "pod", role, dir.path());
+        let first = cluster_id(&client, "system").await.unwrap();
+        for content in ["one", "two"] {
+            for name in ZONE.required {
+                fs::write(dir.path().join(name), content).unwrap();
+            }
+            assert_eq!(secret.save().await.unwrap(), content.len());
+            assert_eq!(cluster_id(&client, "system").await.unwrap(), first);
+        }
     }
 
     #[tokio::test]
