@@ -2,10 +2,11 @@
 
 import pytest
 
-from chaos.kubernetes.chart import SYSTEM_NAMESPACE, replace_control_plane, torii, wait_for_control_plane
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE, replace_control_plane, wait_for_control_plane
 from chaos.kubernetes.clients import http_get
 from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, resource, route
 from chaos.kubernetes.scenarios.gateway_api_certificate import served_certificate, store_certificate
+from chaos.kubernetes.zones import documented, run_script
 
 
 @pytest.mark.group("ingress")
@@ -34,6 +35,7 @@ def test_gateway_api_takeover(cluster):
     cluster.wait_until("the lost requests are closed", lambda: seen.add(http_get(address, "/admin", port=80)) or "500" in seen, interval=0.02)
     assert seen <= {"403", "500"}, seen
     assert served_certificate(address) == certificate
-    assert "admin" not in torii(cluster, "get httproutes")
+    routes = run_script(cluster, documented("get httproutes"))
+    assert "shop" in routes and "admin" not in routes, routes
     cluster.kubectl("delete authorizationpolicy staff")
     delete_all(cluster)
