@@ -132,6 +132,11 @@ readinessProbe:
 {{ add (mul 3600 $hours) (mul 60 $minutes) $seconds }}
 {{- end }}
 
+{{/* Converts a Raft timer such as 1.5s or 500ms to milliseconds. */}}
+{{- define "torii.milliseconds" -}}
+{{ mulf (regexFind "[0-9.]+" .) (hasSuffix "ms" . | ternary 1 1000) | int }}
+{{- end }}
+
 {{- define "torii.env" -}}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -236,7 +241,14 @@ true
 {{- end -}}
 {{- end }}
 
-{{/* Rejects unknown fields and values out of range. Takes a path, the schema from a CRD and the value. */}}
+{{/* The type of a value in a CRD's schema. */}}
+{{- define "torii.schemaType" -}}
+{{- if regexMatch "^-?[0-9]+$" (toJson .) }}integer
+{{- else }}{{ get (dict "map" "object" "slice" "array" "bool" "boolean" "string" "string") (kindOf .) | default "number" }}
+{{- end }}
+{{- end }}
+
+{{/* Rejects unknown fields, wrong types and values out of range. Takes a path, the schema from a CRD and the value. */}}
 {{- define "torii.checkSchema" -}}
 {{- $path := first . }}
 {{- $schema := index . 1 }}
@@ -244,8 +256,12 @@ true
 {{- if kindIs "invalid" $value }}
 {{- else if and $schema.enum (not (has $value $schema.enum)) }}
 {{- fail (printf "%s is %v, but must be one of %v" $path $value $schema.enum) }}
-{{- else if and $schema.minimum (lt (float64 $value) (float64 $schema.minimum)) }}
-{{- fail (printf "%s is %v, but must be at least %v" $path $value $schema.minimum) }}
+{{- else if and $schema.type (ne $schema.type (include "torii.schemaType" $value)) }}
+{{- fail (printf "%s is %s, but must have the type %s" $path (toJson $value) $schema.type) }}
+{{- else if and (hasKey $schema "minimum") (lt (float64 $value) (float64 $schema.minimum)) }}
+{{- fail (printf "%s is %s, but must be at least %v" $path (toJson $value) $schema.minimum) }}
+{{- else if and (hasKey $schema "maximum") (gt (float64 $value) (float64 $schema.maximum)) }}
+{{- fail (printf "%s is %s, but must be at most %v" $path (toJson $value) $schema.maximum) }}
 {{- else if and $schema.properties (kindIs "map" $value) }}
 {{- range $name, $field := $value }}
 {{- if hasKey $schema.properties $name }}

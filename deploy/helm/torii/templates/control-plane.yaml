@@ -18,6 +18,14 @@
 {{- if and .Values.controlPlane.vipCidr (eq $mode "global") }}
 {{- fail "controlPlane.vipCidr is not allowed in global mode, because the global control plane allocates VIPs for all zones. Set it on the release of each zone that needs its own CIDR" }}
 {{- end }}
+{{- if and $controlPlane.kdsGlobalAddress (ne $mode "zone") }}
+{{- fail (printf "controlPlane.kdsGlobalAddress has no effect in %s mode. Set mode=zone, or remove it" $mode) }}
+{{- end }}
+{{- $heartbeat := $controlPlane.heartbeatInterval | default "500ms" }}
+{{- $election := $controlPlane.electionTimeout | default "2s" }}
+{{- if and (not $isStandalone) (lt (int (include "torii.milliseconds" $election)) (mul 4 (include "torii.milliseconds" $heartbeat))) }}
+{{- fail (printf "controlPlane.electionTimeout is %s, but must be at least four times controlPlane.heartbeatInterval, which is %s" $election $heartbeat) }}
+{{- end }}
 {{- if lt $replicas 1 }}
 {{- fail (printf "controlPlane.replicas is %d, but must be at least 1" $replicas) }}
 {{- end }}
