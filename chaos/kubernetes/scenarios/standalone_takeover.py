@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from chaos.kubernetes.chart import KUMA_API, ROUTE, control_plane, gateway_address, replace_control_plane, torii, wait_for_control_plane
+from chaos.harness.files import REPO_ROOT
+from chaos.kubernetes.chart import KUMA_API, ROUTE, SYSTEM_NAMESPACE, control_plane, gateway_address, replace_control_plane, torii, wait_for_control_plane
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.pod import ExecError
 
@@ -14,6 +15,7 @@ from chaos.kubernetes.pod import ExecError
 def test_standalone_takeover(cluster):
     address, ca, proxies = gateway_address(cluster), torii(cluster, "global ca --bundle"), proxy_containers(cluster)
     check_writes(cluster)
+    check_bad_setting(cluster)
     route = ROUTE.replace("edge-gateway-route", "new-volume").replace("value: /", "value: /new-volume")
     with BackgroundTraffic(address, "first"):
         torii(cluster, "global mesh-ca default --rotate")
@@ -49,6 +51,18 @@ def check_writes(cluster):
     revoked = {token["name"]: token.get("revoked", False) for token in tokens}
     assert (revoked.get("leaver"), revoked.get("joiner")) == (True, False), tokens
     cluster.kubectl(f"delete pod -n {active.namespace} {active.name} --grace-period=1 --ignore-not-found")
+    wait_for_control_plane(cluster)
+
+
+def check_bad_setting(cluster):
+    """A pod whose control plane could not start replaces no other."""
+    active, deployment = control_plane(cluster), f"deployment torii-control-plane -n {SYSTEM_NAMESPACE}"
+    cluster.helm("upgrade", "torii", REPO_ROOT / "deploy/helm/torii", "-n", SYSTEM_NAMESPACE, "--reuse-values", "--set", "controlPlane.vipCidr=10.0.0.0/99")
+    describe = lambda: cluster.kubectl(f"get pods -n {SYSTEM_NAMESPACE} -o jsonpath={{..lastState.terminated.message}}").stdout
+    cluster.wait_until("a new pod names the setting", lambda: "10.0.0.0/99" in describe())
+    assert control_plane(cluster).name == active.name
+    assert cluster.kubectl(f"get {deployment} -o jsonpath={{.status.availableReplicas}}").stdout == "2"
+    cluster.helm("rollback", "torii", "-n", SYSTEM_NAMESPACE)
     wait_for_control_plane(cluster)
 
 

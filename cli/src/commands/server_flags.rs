@@ -1,9 +1,10 @@
 //! Flags, logging, signal handling and exit codes shared by `torii global run` and
 //! `torii zone run`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
+use torii_api::{OidcProviders, rest_certificate};
 use torii_runtime::Shutdown;
 
 use crate::error::{Exit, Failure};
@@ -18,6 +19,10 @@ pub(super) struct ServerFlags {
     /// Log filter, e.g. debug or info,torii_kds=debug
     #[arg(long, value_name = "FILTER", env = "TORII_LOG")]
     log: Option<String>,
+
+    /// Check the settings, the providers of single sign-on and the API's certificate, and exit without starting
+    #[arg(long)]
+    pub(super) validate: bool,
 }
 
 impl ServerFlags {
@@ -31,6 +36,19 @@ impl ServerFlags {
         })?;
         Ok(shutdown)
     }
+}
+
+/// Reads the files of the REST API as a start does, for `--validate`.
+pub(super) fn validate_api_files(
+    oidc_config: Option<&Path>,
+    cert_file: Option<&Path>,
+    key_file: Option<&Path>,
+    own_names: &[String],
+) -> Result<Exit, Failure> {
+    OidcProviders::load(oidc_config).map_err(|error| Failure::Usage(error.to_string()))?;
+    rest_certificate::load(cert_file, key_file, own_names)
+        .map_err(|error| Failure::Usage(error.to_string()))?;
+    Ok(Exit::Success)
 }
 
 /// Returns a failure if a failed task caused the shutdown.

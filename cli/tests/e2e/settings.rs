@@ -50,8 +50,8 @@ fn switches() -> Vec<(&'static str, Arg)> {
     let mut switches = Vec::new();
     for server in ["global", "zone", "dp"] {
         for argument in run_command(server).get_arguments() {
-            // An action, which must not happen at every start.
-            if argument.get_id() == "force_new_cluster" {
+            // Actions, which must not happen at every start.
+            if ["force_new_cluster", "validate"].contains(&argument.get_id().as_str()) {
                 continue;
             }
             if argument.get_value_parser().type_id() == value_parser!(bool).type_id() {

@@ -7,7 +7,7 @@ use torii_global::config::{API_PORT, GlobalFlags};
 
 use crate::commands::initial_context;
 use crate::commands::join_cluster::{JoinSettings, join};
-use crate::commands::server_flags::{ServerFlags, exit_status};
+use crate::commands::server_flags::{ServerFlags, exit_status, validate_api_files};
 use crate::error::{Exit, Failure};
 
 const EXAMPLES: &str = "\
@@ -38,6 +38,14 @@ impl Run {
             .flags
             .resolve()
             .map_err(|error| Failure::Usage(error.to_string()))?;
+        if self.server.validate {
+            return validate_api_files(
+                config.oidc_config.as_deref(),
+                config.api_cert_file.as_deref(),
+                config.api_key_file.as_deref(),
+                &config.san,
+            );
+        }
         config.address = join(JoinSettings {
             kind: ClusterKind::Global,
             peer: config.join.as_deref(),

@@ -8,7 +8,7 @@ use torii_zone::config::{ZoneConfig, ZoneFlags};
 
 use crate::commands::initial_context;
 use crate::commands::join_cluster::{JoinSettings, join};
-use crate::commands::server_flags::{ServerFlags, exit_status};
+use crate::commands::server_flags::{ServerFlags, exit_status, validate_api_files};
 use crate::error::{Exit, Failure};
 
 const EXAMPLES: &str = "\
@@ -44,6 +44,15 @@ pub(super) struct Run {
 impl Run {
     pub(super) async fn run(self) -> Result<Exit, Failure> {
         let shutdown = self.server.init()?;
+        if self.server.validate {
+            let config = resolve(self.flags)?;
+            return validate_api_files(
+                config.oidc_config.as_deref(),
+                config.api_cert_file.as_deref(),
+                config.api_key_file.as_deref(),
+                &config.san,
+            );
+        }
         let config = configure(self.flags).await?;
         if self.force_new_cluster {
             torii_zone::force_new_cluster(&config)
@@ -67,13 +76,15 @@ impl Run {
         exit_status(&shutdown)
     }
 }
+
+fn resolve(flags: ZoneFlags) -> Result<ZoneConfig, Failure> {
+    flags
+        .resolve()
+        .map_err(|error| Failure::Usage(error.to_string()))
+}
+
 /// Resolves the flags, after joining the zone if they say so.
 async fn configure(mut flags: ZoneFlags) -> Result<ZoneConfig, Failure> {
-    let resolve = |flags: ZoneFlags| {
-        flags
-            .resolve()
-            .map_err(|error| Failure::Usage(error.to_string()))
-    };
     let config = resolve(flags.clone())?;
     let address = join(JoinSettings {
         kind: ClusterKind::Zone,

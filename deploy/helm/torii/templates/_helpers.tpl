@@ -206,6 +206,16 @@ readinessProbe:
 {{- end }}
 {{- end }}
 
+{{/* Variables for scheduled backups. Takes controlPlane.backup. */}}
+{{- define "torii.backupEnv" -}}
+{{- if .enabled }}
+- { name: TORII_GLOBAL_BACKUP_DIR, value: {{ empty .existingClaim | ternary "/data/backups" "/backups" }} }
+- { name: TORII_GLOBAL_BACKUP_KEY_FILE, value: /var/run/secrets/torii.io/backup/backup.keys }
+- { name: TORII_GLOBAL_BACKUP_INTERVAL, value: {{ .interval | default "24h" | quote }} }
+- { name: TORII_GLOBAL_BACKUP_KEEP, value: {{ .keep | default 7 | quote }} }
+{{- end }}
+{{- end }}
+
 {{/* The mounts that `torii.apiEnv` refers to. Takes the providers and the Secret's name. */}}
 {{- define "torii.apiVolumeMounts" -}}
 {{- if first . }}

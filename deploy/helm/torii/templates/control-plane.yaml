@@ -165,17 +165,27 @@ spec:
             - { weight: 100, podAffinityTerm: {{ toJson $onNode }} }
             {{- end }}
       {{- end }}
+      {{- if $isStandalone }}
+      # A standby is ready without having started a control plane. This keeps a bad setting from replacing working pods.
+      initContainers:
+        - name: validate
+          {{- $container | nindent 10 }}
+            {{- include "torii.apiEnv" (list "GLOBAL" $providers $apiCertificate) | nindent 12 }}
+            {{- include "torii.backupEnv" $backup | nindent 12 }}
+            - { name: TORII_ZONE_NAME, value: {{ $controlPlane.zone | quote }} }
+          command: [sh, -c, torii global run --validate && torii zone run --validate]
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources: {{- toYaml $controlPlane.resources | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            {{- include "torii.apiVolumeMounts" (list $providers $apiCertificate) | nindent 12 }}
+      {{- end }}
       containers:
       {{- if ne $mode "zone" }}
         - name: global
           {{- $container | nindent 10 }}
             {{- include "torii.apiEnv" (list "GLOBAL" $providers $apiCertificate) | nindent 12 }}
-            {{- if $backup.enabled }}
-            - { name: TORII_GLOBAL_BACKUP_DIR, value: {{ empty $backup.existingClaim | ternary "/data/backups" "/backups" }} }
-            - { name: TORII_GLOBAL_BACKUP_KEY_FILE, value: /var/run/secrets/torii.io/backup/backup.keys }
-            - { name: TORII_GLOBAL_BACKUP_INTERVAL, value: {{ $backup.interval | default "24h" | quote }} }
-            - { name: TORII_GLOBAL_BACKUP_KEEP, value: {{ $backup.keep | default 7 | quote }} }
-            {{- end }}
+            {{- include "torii.backupEnv" $backup | nindent 12 }}
             - { name: TORII_GLOBAL_RECOVERY_DIR, value: {{ $globalDir }}/recovery }
           {{- if eq $mode "global" }}
             {{- include "torii.nodeEnv" . | nindent 12 }}
