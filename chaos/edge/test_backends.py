@@ -180,6 +180,20 @@ def test_status_names_rule_that_hangs_beside_one_that_works(site, start_server):
     assert problem["field"] == "spec.rules[1]" and "does not answer" in problem["reason"], problem
 
 
+def test_retry_outlasts_change_of_pool(site, start_server):
+    first, second, third = (start_server() for _ in range(3))
+    site.serve(route(app=[host(first.server_port), host(second.server_port)]))
+    first.fault = second.fault = "hang"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        status = pool.submit(site.status, "/app")
+        wait_until(lambda: first.requests or second.requests)
+        replaced, kept = (first, second) if first.requests else (second, first)
+        kept.fault = None
+        site.serve(route(app=[host(kept.server_port), host(third.server_port)]))
+        replaced.connections.pop().shutdown(socket.SHUT_RDWR)
+        assert status.result() == 200
+
+
 def test_backend_that_drops_requests_gets_few_repeats_until_it_recovers(site, start_server):
     server = start_server()
     site.serve(route(app=[host(server.server_port)]))

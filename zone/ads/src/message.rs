@@ -153,6 +153,8 @@ pub enum Timer {
     Ack(u64),
     /// Delay until the next check of whether a pending proxy makes progress.
     Stall,
+    /// Delay before removing clusters that nothing uses any more. Contains the sequence number of the wait.
+    UnusedClusters(u64),
     /// Delay before resending versions that Envoy rejected.
     Retry {
         /// Sequence number that distinguishes this timer from earlier ones.
@@ -168,6 +170,8 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_WARMING_TIMEOUT: Duration = Duration::from_secs(2);
 /// Duration of [`Timer::Stall`].
 pub(crate) const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Duration of [`Timer::UnusedClusters`]. The default retries of a request take at most 20 s.
+const UNUSED_CLUSTER_LIFETIME: Duration = Duration::from_secs(30);
 /// Initial and maximum delay before resending a rejected resource. The delay doubles after each
 /// retry.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
@@ -181,6 +185,7 @@ impl Timer {
             Self::FirstWarming(_) => warming_timeout.min(FIRST_WARMING_TIMEOUT),
             Self::Ack(_) => ACK_TIMEOUT,
             Self::Stall => STALL_CHECK_INTERVAL,
+            Self::UnusedClusters(_) => UNUSED_CLUSTER_LIFETIME,
             Self::Retry { attempts, .. } => {
                 let factor = 2_u32.saturating_pow(attempts);
                 RETRY_BACKOFF.0.saturating_mul(factor).min(RETRY_BACKOFF.1)

@@ -47,7 +47,7 @@ use crate::message::{
 
 use new_listeners::DnsTableBarrier;
 use progress::ProgressTracker;
-use removal::PendingRemovals;
+use removal::{PendingRemovals, UnusedClusters};
 use slots::SlotTransitions;
 use stall::StallState;
 use startup::Startup;
@@ -79,6 +79,7 @@ pub struct Session {
     startup: Startup,
     dns_barrier: DnsTableBarrier,
     pending_removals: PendingRemovals,
+    unused_clusters: UnusedClusters,
     /// The indexes of large hosts that stay unsent while Envoy rejects one of their tables.
     held_indexes: BTreeSet<Arc<str>>,
     /// See [`Feedback::unexamined`](crate::Feedback::unexamined).
@@ -113,6 +114,7 @@ impl Session {
             startup: Startup::default(),
             dns_barrier: DnsTableBarrier::default(),
             pending_removals: PendingRemovals::default(),
+            unused_clusters: UnusedClusters::default(),
             held_indexes: BTreeSet::new(),
             unexamined: BTreeMap::new(),
             tracker: ProgressTracker::default(),
@@ -148,6 +150,7 @@ impl Session {
             }
             SessionEvent::Expired(Timer::Ack(nonce)) => self.on_ack_timeout(nonce),
             SessionEvent::Expired(Timer::Stall) => self.stall.on_timer(),
+            SessionEvent::Expired(Timer::UnusedClusters(id)) => self.on_clusters_expired(id),
             SessionEvent::Expired(Timer::Retry { number, .. }) => self.on_retry(number),
         }
         self.update_slots();

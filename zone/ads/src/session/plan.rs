@@ -101,7 +101,7 @@ impl Session {
         if !removals.is_empty() {
             self.emit(TypeUrl::Certificate, &desired, Vec::new(), removals, out);
         }
-        let removals = self.take_unused_clusters(snapshot);
+        let removals = self.take_expired_clusters(snapshot, out);
         self.send_pending(TypeUrl::Cluster, &desired, &deferred, removals, out);
         self.send_empty_responses(&desired, out);
         if let Some(id) = self.warming.wait_for(blockers) {

@@ -2,7 +2,8 @@
 //!
 //! Listeners are removed first. Scoped routes are removed once their replacements have arrived.
 //! Route configurations and clusters are removed once Envoy has ACKed the removal of everything
-//! that used them.
+//! that used them. A cluster stays a while longer, because Envoy looks it up again for each retry
+//! of a request. That wait does not delay the acknowledgement of a revision.
 //!
 //! Endpoints, secrets and extension configs are never removed. Envoy drops them with their last
 //! user, which may live as long as its connections.
@@ -11,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
+
+use crate::message::{SessionAction, Timer};
 
 use super::Session;
 
@@ -23,9 +26,21 @@ const CLUSTER_USERS: [TypeUrl; 3] = [TypeUrl::Listener, TypeUrl::Route, TypeUrl:
 /// Types that determine how a request is routed.
 const ROUTING_TYPES: [TypeUrl; 3] = [TypeUrl::Listener, TypeUrl::ScopedRoute, TypeUrl::Route];
 
+/// How many unused clusters Envoy keeps at most. No tenant's budget pays for their memory.
+pub(super) const MAX_UNUSED_CLUSTERS: usize = 256;
+
 /// Scoped routes to remove, each with the nonce of the last response that Envoy must ACK or NACK
 /// first.
 pub(super) type PendingRemovals = BTreeMap<Arc<str>, u64>;
+
+/// The clusters that Envoy has only for the retries of earlier requests.
+#[derive(Debug, Default)]
+pub(super) struct UnusedClusters {
+    /// Each with the ID of its timer. They are not among the pending removals.
+    waiting: BTreeMap<Arc<str>, u64>,
+    expired: BTreeSet<Arc<str>>,
+    last_timer_id: u64,
+}
 
 impl Session {
     /// Takes the pending removals of a type for which `can_remove` returns `true`.
@@ -133,9 +148,54 @@ impl Session {
         })
     }
 
+    /// Takes the removals of clusters whose wait for retries has ended, and starts it for other unused ones.
+    pub(super) fn take_expired_clusters(
+        &mut self,
+        snapshot: &XdsSnapshot,
+        out: &mut Vec<SessionAction>,
+    ) -> Vec<Arc<str>> {
+        let mut unused = std::mem::take(&mut self.unused_clusters);
+        let is_obsolete = |name: &str| snapshot.get(TypeUrl::Cluster, name).is_none();
+        unused.waiting.retain(|name, _| is_obsolete(name));
+        unused.expired.retain(|name| is_obsolete(name));
+        // A full comparison finds their removals again.
+        self.take_removals(TypeUrl::Cluster, |name| unused.waiting.contains_key(name));
+
+        let removals = self.take_unused_clusters(snapshot);
+        let in_flight = &self.types[TypeUrl::Cluster as usize].in_flight;
+        let id = unused.last_timer_id + 1;
+        let mut expired = Vec::new();
+        for name in removals {
+            // An unanswered cluster may be warming, which holds up the ACKs of all others until it is removed.
+            if unused.expired.remove(&name)
+                || in_flight.contains(&name)
+                || unused.waiting.len() >= MAX_UNUSED_CLUSTERS
+            {
+                expired.push(name);
+            } else {
+                unused.waiting.insert(name, id);
+                if unused.last_timer_id != id {
+                    unused.last_timer_id = id;
+                    out.push(SessionAction::SetTimer(Timer::UnusedClusters(id)));
+                }
+            }
+        }
+        self.unused_clusters = unused;
+        expired
+    }
+
+    /// Makes the removals that waited for timer `id` pending again.
+    pub(super) fn on_clusters_expired(&mut self, id: u64) {
+        let unused = &mut self.unused_clusters;
+        let expired = unused.waiting.extract_if(.., |_, timer| *timer == id);
+        let names: Vec<_> = expired.map(|(name, _)| name).collect();
+        unused.expired.extend(names.iter().cloned());
+        self.types[TypeUrl::Cluster as usize].recheck(names);
+    }
+
     /// Takes the removals of clusters that no listener, route or extension config in Envoy still
     /// uses.
-    pub(super) fn take_unused_clusters(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
+    fn take_unused_clusters(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
         let pending = self.types[TypeUrl::Cluster as usize].pending.as_ref();
         if pending
             .is_none_or(|pending| self.are_used_by_removed_routes(&pending.removals, snapshot))

@@ -219,6 +219,8 @@ pub(super) struct ScriptedEnvoy {
     /// IDs of the warming timers that the session has set.
     pub(super) warming_timers: Vec<u64>,
     has_stall_timer: bool,
+    /// Whether the wait of unused clusters goes to `other_timers`, instead of ending at once.
+    pub(super) keeps_unused_clusters: bool,
     /// All other timers that the session has set.
     pub(super) other_timers: Vec<Timer>,
 }
@@ -230,6 +232,7 @@ impl ScriptedEnvoy {
             responses: Vec::new(),
             warming_timers: Vec::new(),
             has_stall_timer: false,
+            keeps_unused_clusters: false,
             other_timers: Vec::new(),
         }
     }
@@ -244,6 +247,7 @@ impl ScriptedEnvoy {
             self.session.record(event, &mut actions);
         }
         self.session.respond(&mut actions);
+        let mut expired = None;
         for action in actions {
             match action {
                 SessionAction::Send(response) => self.responses.push(response),
@@ -251,10 +255,26 @@ impl ScriptedEnvoy {
                     self.warming_timers.push(id)
                 }
                 SessionAction::SetTimer(Timer::Stall) => self.has_stall_timer = true,
+                SessionAction::SetTimer(timer @ Timer::UnusedClusters(_))
+                    if !self.keeps_unused_clusters =>
+                {
+                    expired = Some(timer);
+                }
                 SessionAction::SetTimer(timer) => self.other_timers.push(timer),
                 SessionAction::Report(ProxyEvent::Progress(_) | ProxyEvent::Responded { .. }) => {}
             }
         }
+        if let Some(timer) = expired {
+            self.event(SessionEvent::Expired(timer));
+        }
+    }
+
+    /// Ends the waits of unused clusters. Returns whether there was any.
+    pub(super) fn expire_unused_clusters(&mut self) -> bool {
+        let is_wait = |timer: &mut Timer| matches!(timer, Timer::UnusedClusters(_));
+        let timers: Vec<_> = self.other_timers.extract_if(.., is_wait).collect();
+        self.events(timers.iter().copied().map(SessionEvent::Expired));
+        !timers.is_empty()
     }
 
     pub(super) fn desired(&mut self, desired: &Arc<DesiredConfig>) {

@@ -16,7 +16,7 @@ use torii_proto::envoy::service::runtime::v3::Runtime;
 use torii_render::{XdsResource, XdsSnapshot};
 
 use super::*;
-use crate::message::{DesiredConfig, SessionAction, SessionEvent};
+use crate::message::{DesiredConfig, SessionAction, SessionEvent, Timer};
 use crate::session::Session;
 
 const ROUTE: &str = "edge-gateway-x7d7z4729b7688d4:HTTP:8080:*";
@@ -282,7 +282,7 @@ fn recorded_envoy_starts_and_applies_changes() {
     assert!(server.ack(TypeUrl::Route, &[ROUTE]).is_empty());
     assert_eq!(server.session.progress().acknowledged, Revision(3));
 
-    // Switch back. The old cluster is removed once the route no longer uses it.
+    // Switch back. The old cluster is removed a while after the route no longer uses it.
     apply_responses(&mut snapshot, &responses[9..12]);
     let sent = server.desired(4, &snapshot);
     assert_eq!(sent.last(), Some(&format!("Route+{ROUTE}")));
@@ -290,7 +290,9 @@ fn recorded_envoy_starts_and_applies_changes() {
         !sent.iter().any(|entry| entry.starts_with("Cluster")),
         "{sent:?}"
     );
-    let clusters = server.ack(TypeUrl::Route, &[ROUTE]);
+    assert!(server.ack(TypeUrl::Route, &[ROUTE]).is_empty());
+    let removal = server.event(SessionEvent::Expired(Timer::UnusedClusters(1)));
+    let clusters: Vec<_> = removal.iter().map(summary).collect();
     assert_eq!(clusters.len(), 1);
     assert!(
         clusters[0].starts_with("Cluster+") && !clusters[0].contains("green"),

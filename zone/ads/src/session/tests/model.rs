@@ -163,11 +163,17 @@ impl Fixture {
         envoy.reconnect();
         Self {
             envoy,
-            server: ScriptedEnvoy::new(XdsVariant::Delta),
+            server: Self::server(),
             desired: None,
             revision: 0,
             reconnected: false,
         }
+    }
+
+    fn server() -> ScriptedEnvoy {
+        let mut server = ScriptedEnvoy::new(XdsVariant::Delta);
+        server.keeps_unused_clusters = true;
+        server
     }
 
     fn apply(&mut self, op: &Op) -> Result<(), TestCaseError> {
@@ -200,7 +206,7 @@ impl Fixture {
             Op::Reconnect => {
                 self.envoy.reconnect();
                 self.reconnected = true;
-                self.server = ScriptedEnvoy::new(XdsVariant::Delta);
+                self.server = Self::server();
                 if let Some(desired) = &self.desired {
                     self.server.desired(desired);
                 }
@@ -235,7 +241,10 @@ impl Fixture {
                 self.apply(&Op::Warm(index))?;
             }
             if self.envoy.inbox.is_empty() && self.envoy.outbox.is_empty() {
-                return Ok(());
+                if !self.server.expire_unused_clusters() {
+                    return Ok(());
+                }
+                self.envoy.inbox.extend(self.server.sent());
             }
             self.apply(&Op::Envoy)?;
             self.apply(&Op::Deliver)?;

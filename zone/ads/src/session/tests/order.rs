@@ -1,6 +1,7 @@
 //! Tests of make-before-break ordering.
 
 use super::*;
+use crate::session::removal::MAX_UNUSED_CLUSTERS;
 
 #[test]
 fn header_change_sends_only_route_config() {
@@ -32,12 +33,64 @@ fn backend_change_is_make_before_break() {
     envoy.expect_none();
     envoy.ack(&routes);
     let removal = envoy.expect_one("C-blue");
-    assert_eq!(envoy.progress().acknowledged, Revision(1));
     envoy.unsubscribe(E, &["blue"]);
     envoy.ack(&removal);
     envoy.expect_none();
     assert_eq!(envoy.progress().acknowledged, Revision(2));
     assert!(!envoy.progress().pending);
+}
+
+/// Returns an Envoy at revision 2 that routes to `blue`, and also has the `others`.
+fn started_with(others: &[&str]) -> ScriptedEnvoy {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    envoy.keeps_unused_clusters = true;
+    envoy.desired(&gateway(2, "", "blue", &[others, &["blue"]].concat()));
+    let clusters = envoy.expect_one(&format!("C+{}", others.join("+")));
+    envoy.ack(&clusters);
+    envoy
+}
+
+#[test]
+fn unused_cluster_stays_for_retries() {
+    let mut envoy = started_with(&["green"]);
+    let switch = |envoy: &mut ScriptedEnvoy, revision, backend| {
+        envoy.desired(&gateway(revision, "", backend, &[backend]));
+        let routes = envoy.expect_one("R+r");
+        envoy.ack(&routes);
+        envoy.expect_none();
+        assert_eq!(envoy.progress().acknowledged, Revision(revision));
+        assert!(!envoy.progress().pending);
+    };
+    switch(&mut envoy, 3, "green");
+    let earlier_timers = std::mem::take(&mut envoy.other_timers);
+
+    // A cluster that was used in between gets the whole wait again.
+    switch(&mut envoy, 4, "blue");
+    switch(&mut envoy, 5, "green");
+    envoy.events(earlier_timers.into_iter().map(SessionEvent::Expired));
+    envoy.expect_none();
+    envoy.expire_unused_clusters();
+    envoy.expect_one("C-blue");
+}
+
+#[test]
+fn only_a_limited_number_of_unused_clusters_stays() {
+    let names: Vec<_> = (0..=MAX_UNUSED_CLUSTERS)
+        .map(|number| format!("old-{number:03}"))
+        .collect();
+    let mut envoy = started_with(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    envoy.desired(&gateway(3, "", "blue", &["blue"]));
+    envoy.expect_one(&format!("C-{}", names[MAX_UNUSED_CLUSTERS]));
+}
+
+#[test]
+fn cluster_that_never_warmed_is_removed_at_once() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    envoy.keeps_unused_clusters = true;
+    envoy.desired(&gateway(2, "", "green", &["green"]));
+    envoy.expect_one("C+green");
+    envoy.desired(&gateway(3, "", "blue", &["blue"]));
+    envoy.expect_one("C-green");
 }
 
 #[test]
