@@ -42,6 +42,8 @@ def check_writes(cluster):
         active.container("global").exec(["sh", "-c", "echo '{type: Mesh, name: lost}' | torii apply -f -"])
     with pytest.raises(ExecError, match="kubectl delete"):
         torii(cluster, "delete meshgatewayroute edge-gateway-route")
+    for command in ("echo '{type: Mesh, name: lost}' | torii apply -f -", "torii delete meshgatewayroute edge-gateway-route"):
+        assert "would be refused" in active.container("global").exec(["sh", "-c", command + " --dry-run 2>&1"])
     torii(cluster, "generate user-token --name leaver --valid-for 1h")
     torii(cluster, "tokens revoke --name leaver")
     torii(cluster, "generate user-token --name joiner --valid-for 1h")

@@ -67,19 +67,28 @@ pub(crate) fn check_write(
     principal: &Principal,
     intents: &[WriteIntent],
 ) -> Result<(), Problem> {
-    if backup_for(api, principal).is_none() {
-        return Ok(());
+    match refusal(api, principal, intents) {
+        Some(reason) => Err(Problem::not_allowed(reason)),
+        None => Ok(()),
     }
+}
+
+/// Returns the warning of a dry run whose write [`check_write`] would refuse. It is no error, because a dry
+/// run also checks files that `kubectl` will apply.
+pub(crate) fn warning(api: &Api, principal: &Principal, intents: &[WriteIntent]) -> Option<String> {
+    refusal(api, principal, intents).map(|reason| format!("the write would be refused: {reason}"))
+}
+
+fn refusal(api: &Api, principal: &Principal, intents: &[WriteIntent]) -> Option<String> {
+    backup_for(api, principal)?;
     let view = api.store.view();
-    for intent in intents {
-        if let Some(advice) = kubectl_advice(&view, intent) {
-            return Err(Problem::not_allowed(format!(
-                "{}: this control plane has no volume, and takes its configuration from its Kubernetes cluster. Nothing was changed. {advice}",
-                intent.key()
-            )));
-        }
-    }
-    Ok(())
+    intents.iter().find_map(|intent| {
+        let advice = kubectl_advice(&view, intent)?;
+        Some(format!(
+            "{}: this control plane has no volume, and takes its configuration from its Kubernetes cluster. Nothing was changed. {advice}",
+            intent.key()
+        ))
+    })
 }
 
 fn kubectl_advice(view: &View, intent: &WriteIntent) -> Option<&'static str> {

@@ -19,6 +19,7 @@ use torii_resource::{Outcome, ParsedResource, Resource, ResourceKey, Revision};
 use torii_store::View;
 
 use crate::authn::request::AuthenticatedRequest;
+use crate::ephemeral;
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::precondition::{Precondition, idempotency_key};
@@ -92,6 +93,8 @@ pub(crate) async fn execute(
                 let outcomes = results.iter().map(|result| (&result.key, result.outcome));
                 batch.add_outcomes(request, &before, outcomes);
                 batch.add_gateway_warnings(request, &before, true).await;
+                let refusal = ephemeral::warning(&request.api, &request.principal, &batch.intents);
+                batch.warnings.extend(refusal);
                 if !skips_zones && batch.violations.is_empty() {
                     batch
                         .warnings

@@ -10,6 +10,7 @@ use torii_resource::edge::OnUnprotected;
 
 use crate::authn::authz;
 use crate::authn::request::AuthenticatedRequest;
+use crate::ephemeral;
 use crate::resources::batch::change_plan;
 use crate::resources::plan::WriteIntent;
 use crate::resources::protection::require_confirmation;
@@ -46,7 +47,7 @@ pub(crate) async fn preview(request: AuthenticatedRequest) -> Result<Response, R
         .filter(|key| view.get(key).is_some())
         .collect();
     let intents: Vec<_> = stored.into_iter().map(WriteIntent::delete).collect();
-    let warnings = match write::admit(&request.api, &request.principal, &intents, None).await {
+    let mut warnings = match write::admit(&request.api, &request.principal, &intents, None).await {
         Ok(admitted) if request.principal.on_unprotected() == OnUnprotected::Review => {
             require_confirmation(&request.principal, &admitted.removed.side_effects)?;
             Vec::new()
@@ -57,5 +58,10 @@ pub(crate) async fn preview(request: AuthenticatedRequest) -> Result<Response, R
             write::describe(error).detail
         )],
     };
+    warnings.extend(ephemeral::warning(
+        &request.api,
+        &request.principal,
+        &intents,
+    ));
     Ok(json::response(StatusCode::OK, &WriteResponse { warnings }))
 }
