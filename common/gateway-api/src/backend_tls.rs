@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ParentStatus};
-use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef, SourceMeta};
+use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
 use torii_resource::hostname;
 
 use crate::model::ResolvedBackendTls;
@@ -107,16 +107,7 @@ impl CheckedTlsPolicy {
             target.kind,
             target.name
         );
-        Some(ParentStatus {
-            parent_ref: ParentRef {
-                group: Some(target.group.clone()),
-                kind: Some(target.kind.clone()),
-                name: target.name.clone(),
-                ..ParentRef::default()
-            },
-            gateway: String::new(),
-            conditions: vec![ApiFailure::new("Invalid", message).condition(ACCEPTED)],
-        })
+        Some(target.status(ApiFailure::new("Invalid", message).condition(ACCEPTED)))
     }
 }
 

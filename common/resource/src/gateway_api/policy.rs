@@ -101,21 +101,12 @@ impl BackendTLSPolicy {
             target.name,
             port.unwrap_or_default()
         );
-        Some(ParentStatus {
-            parent_ref: ParentRef {
-                group: Some(target.group.clone()),
-                kind: Some(target.kind.clone()),
-                name: target.name.clone(),
-                ..ParentRef::default()
-            },
-            gateway: String::new(),
-            conditions: vec![ApiCondition::new(
-                ACCEPTED,
-                false,
-                "TargetNotFound",
-                message,
-            )],
-        })
+        Some(target.status(ApiCondition::new(
+            ACCEPTED,
+            false,
+            "TargetNotFound",
+            message,
+        )))
     }
 }
 
@@ -154,6 +145,20 @@ pub struct PolicyTarget {
 impl PolicyTarget {
     /// Why a policy cannot apply to any other target, with the fix.
     pub const UNSUPPORTED: &str = "must be Service with the empty group, or Host with the group torii.io, the name of the backendRef and at most a port number in sectionName. For TLS to a mesh service, route to a MeshExternalService that has tls";
+
+    /// Returns the entry in a policy's status for a target that leads to no Gateway.
+    pub fn status(&self, condition: ApiCondition) -> ParentStatus {
+        ParentStatus {
+            parent_ref: ParentRef {
+                group: Some(self.group.clone()),
+                kind: Some(self.kind.clone()),
+                name: self.name.clone(),
+                ..ParentRef::default()
+            },
+            gateway: String::new(),
+            conditions: vec![condition],
+        }
+    }
 
     /// Returns the DNS name, IP address or socket path of a Host, and its port if the target has one.
     pub fn host(&self) -> Option<(String, Option<u16>)> {
