@@ -5,6 +5,7 @@ import pytest
 from chaos.harness.clients import HOST
 from chaos.harness.wait import wait_until
 from chaos.local.resources import Site, policy, secret
+from chaos.local.services import SERVICES
 
 KEY = {"x-api-key": "staff-key"}
 
@@ -25,6 +26,15 @@ def protected(site, filters=(), **fields):
 def test_route_with_hostname_does_not_take_protected_requests(site):
     site.serve(site.route("app"), *protected(site))
     assert [site.status("/admin/users"), site.status("/admin/users", KEY), site.status("/users")] == [401, 200, 200]
+
+
+@pytest.mark.parametrize("alias", ["localhost", "::1"])
+def test_other_name_of_own_host_does_not_take_protected_requests(site, alias):
+    app, (admin, *others) = site.route("app"), protected(site)
+    for route, name in ((app, alias), (admin, "127.0.0.1")):
+        route["spec"]["rules"][0]["backendRefs"] = [{"group": "torii.io", "kind": "Host", "name": name, "port": SERVICES["app"][1]}]
+    site.serve(app, admin, *others)
+    assert [site.status("/admin/users"), site.status("/admin/users", KEY)] == [401, 200]
 
 
 @pytest.mark.parametrize(("replacement", "received"), [("/", "/a.php?b"), ("/staff", "/staff/a.php?b")])

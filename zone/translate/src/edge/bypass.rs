@@ -194,14 +194,23 @@ impl DeliveryIndex {
 }
 
 /// Includes those of a protected route that a policy makes answer by itself.
-fn backends(route: &ir::Route) -> impl Iterator<Item = &str> {
+pub(super) fn backends(route: &ir::Route) -> impl Iterator<Item = &str> {
     let withheld = route
         .rule
         .protection
         .iter()
         .flat_map(|known| &known.withheld_clusters);
     let clusters = route.rule.action.clusters().chain(withheld);
-    clusters.flat_map(|cluster| backends_of_cluster(cluster))
+    clusters.flat_map(|cluster| servers(cluster))
+}
+
+/// Returns a key for each backend of a cluster. The names of the gateway's own host have one key for each port.
+pub(super) fn servers(cluster: &str) -> impl Iterator<Item = &str> {
+    const OWN_HOST: [&str; 4] = ["localhost", "localhost.", "127.0.0.1", "::1"];
+    backends_of_cluster(cluster).map(|name| match name.rfind("_host_") {
+        Some(end) if OWN_HOST.contains(&&name[..end]) => &name[end..],
+        _ => name,
+    })
 }
 
 /// Returns the different sets of checks that the routes with backends of a host have.

@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_ir::edge::AccessCheck;
-use torii_ir::name::backends_of_cluster;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Route, Source};
 use torii_protection::overlap::{
     covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap, wildcard_advice,
 };
 use torii_status_proto::status::v1::Severity;
 
+use super::bypass::{backends, servers};
 use super::path_index::PathIndex;
 pub(super) use intersection::{path_condition, without_end_anchors};
 
@@ -278,14 +278,8 @@ fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
         return Some(&route.source);
     }
     let check = route.checks().iter().find(|check| other.lacks(check))?;
-    let withheld = route.rule.protection.iter();
-    let withheld = withheld.flat_map(|protection| &protection.withheld_clusters);
-    let clusters = route.rule.action.clusters().chain(withheld);
-    let backends: Vec<_> = clusters
-        .flat_map(|name| backends_of_cluster(name))
-        .collect();
-    let is_backend =
-        |cluster: &Arc<str>| backends_of_cluster(cluster).any(|name| backends.contains(&name));
+    let backends: Vec<_> = backends(route).collect();
+    let is_backend = |cluster: &Arc<str>| servers(cluster).any(|name| backends.contains(&name));
     // Without a backend, the check is for the path, whoever serves it.
     (backends.is_empty() || reached.any(is_backend)).then_some(&check.source)
 }
