@@ -65,10 +65,20 @@ def partition(others):
     return lambda cluster, node: cluster.workers[node].cut_off(others)
 
 
+@contextlib.contextmanager
+def cut_off_without_gateway(cluster, node):
+    """The control plane on the node keeps its Lease, and loses all proxies."""
+    cluster.kubectl(f"drain {node} {DRAIN} --pod-selector=gateway.networking.k8s.io/gateway-name=edge")
+    with cluster.workers[node].cut_off("peers"):
+        yield
+    cluster.kubectl(f"uncordon {node}")
+
+
 PLANNED = {"drain": drain, "rollout": rollout, "upgrade": upgrade}
 FAULTS = {
     "crash": crash,
     "replacement": replacement,
     "api-outage": api_outage,
+    "cut-leader": cut_off_without_gateway,
     **{f"cut-{others}": partition(others) for others in ("all", "api", "peers")},
 }

@@ -42,7 +42,8 @@ def run_events(cluster, installation):
         assert recovers(cluster, observer)
         for name in choose_events(rng, int(os.environ.get("TORII_NODES_EVENTS") or 2)):
             # Half of the events hit the node that matters most.
-            node = leader_node(cluster) if len(events) < 2 or rng.random() < 0.5 else rng.choice(sorted(cluster.workers))
+            hits_leader = len(events) < 2 or name == "cut-leader" or rng.random() < 0.5
+            node = leader_node(cluster) if hits_leader else rng.choice(sorted(cluster.workers))
             events.append(run_event(cluster, observer, name, node) | {"installation": installation, "seed": seed})
             print(f"  {json.dumps(events[-1])}", flush=True)
             if not events[-1]["recovered"]:

@@ -169,9 +169,9 @@ impl Replica {
         };
         standby.wait_for_turn(elector, blocker).await;
         tokio::select! {
-            () = self.serve_active(elector, blocker, replica_tasks) => {
-                tracing::warn!("another replica has saved a newer state; giving way to a new pod");
-                elector.release().await;
+            reason = self.serve_active(elector, blocker, replica_tasks) => {
+                tracing::warn!("{reason}; giving way to a new pod");
+                self.release_lease(standby, elector).await;
             }
             () = standby.follow_peers(self.duty.subscribe()) => self.set_duty(Duty::Starting),
         }
@@ -179,13 +179,13 @@ impl Replica {
     }
 
     /// Serves the webhooks, and runs the controllers while this replica holds the Lease. Reconnects
-    /// whenever the connection to the control plane fails. Returns if its state is out of date.
+    /// whenever the connection to the control plane fails. Returns the reason if another replica must lead.
     async fn serve_active(
         &self,
         elector: &mut LeaderElector,
         blocker: &Blocker,
         replica_tasks: &mut JoinSet<()>,
-    ) {
+    ) -> &'static str {
         let (mut clients, started) = tokio::select! {
             started = Box::pin(self.start()) => started,
             never = elector.watch() => match never {},
@@ -196,7 +196,12 @@ impl Replica {
             blocker.clear();
             *replica_tasks = self.start_replica_tasks(&clients, &started);
             let reason = tokio::select! {
-                () = self.lead(&clients, &started, elector, hold) => return,
+                () = self.lead(&clients, &started, elector, hold) => {
+                    return "another replica has saved a newer state";
+                }
+                () = self.wait_until_isolated(&clients) => {
+                    return "most proxies have moved to a replica that this one cannot reach";
+                }
                 reason = clients.wait_for_disconnect() => reason,
             };
             tracing::warn!("{reason}; reconnecting");
@@ -233,22 +238,38 @@ impl Replica {
 
     /// Releases the Lease. A replica without a volume first saves its state, and then serves until another one does.
     async fn hand_over(&self, elector: &mut LeaderElector) {
-        let duty = *self.duty.borrow();
-        self.stop_leading();
         let Some(standby) = &self.standby else {
+            self.stop_leading();
             return elector.release().await;
         };
-        if duty == Duty::Leading {
+        self.release_lease(standby, elector).await;
+        if *self.duty.borrow() != Duty::Starting {
+            standby.wait_for_successor().await;
+        }
+        standby.retire();
+    }
+
+    /// Saves the state for the next holder first, if this replica was leading.
+    async fn release_lease(&self, standby: &Standby, elector: &mut LeaderElector) {
+        let was_leading = *self.duty.borrow() == Duty::Leading;
+        self.stop_leading();
+        if was_leading {
             tokio::select! {
                 () = standby.save() => {}
                 () = elector.hold() => {}
             }
         }
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, elector.release()).await;
-        if duty != Duty::Starting {
-            standby.wait_for_successor().await;
+    }
+
+    /// See [`Standby::wait_until_isolated`]. Never returns if the control plane has a volume.
+    async fn wait_until_isolated(&self, clients: &ControlPlaneClients) {
+        match (&self.standby, clients.zone()) {
+            (Some(standby), Some(zone)) => {
+                Box::pin(standby.wait_until_isolated(&zone.client, &self.duty)).await;
+            }
+            _ => std::future::pending().await,
         }
-        standby.retire();
     }
 
     fn set_duty(&self, duty: Duty) {

@@ -3,7 +3,8 @@
 //! One replica is active, and the others stand by without data. A standby takes over by restoring the state
 //! Secrets and reading the cluster's objects. It does so when it gets the Lease, and also without the Lease if it
 //! can reach no active replica. Only the holder of the Lease writes to the cluster. A replica that finds another
-//! one leading retires: it stops, and deletes its pod, so that a new standby replaces it.
+//! one leading retires: it stops, and deletes its pod, so that a new standby replaces it. So does a leader
+//! whose proxies have moved to another replica, because it would report them as disconnected.
 
 mod peers;
 mod state_file;
@@ -16,10 +17,11 @@ use std::time::Duration;
 use kube::Client;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use torii_api_types::status::ControlPlaneRole;
+use torii_api_types::status::{ControlPlaneRole, ProxyState};
 use torii_runtime::{Backoff, Blocker};
 
 use crate::config::{KubeFlags, StandbyFlags};
+use crate::control_plane::ControlPlaneClient;
 use crate::leader_election::LeaderElector;
 use crate::recovery::{StateError, StateSecret};
 use peers::Peers;
@@ -32,6 +34,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time without a reachable active replica after which a standby does not wait for the Lease. It is then ready
 /// before the proxies have noticed the loss, which takes them 10 s.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(4);
+/// Time for which a leader must have lost its proxies before it gives way. A new leader gets them sooner.
+const ISOLATION_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time in which a deleted pod is replaced, if it is to be.
 const REPLACEMENT_TIME: Duration = Duration::from_secs(5);
 /// Time in which every node learns that the Service has another endpoint.
@@ -153,6 +157,26 @@ impl Standby {
         }
     }
 
+    /// Returns when this replica leads, but its node is cut off from the others: it cannot reach another replica
+    /// that serves, and most proxies have left it. Without the second condition, the other one may be cut off.
+    pub(crate) async fn wait_until_isolated(
+        &self,
+        zone: &ControlPlaneClient,
+        duty: &watch::Sender<Duty>,
+    ) {
+        let mut connected_at = Instant::now();
+        while connected_at.elapsed() < ISOLATION_TIMEOUT {
+            sleep(POLL_INTERVAL).await;
+            let is_leading = *duty.borrow() == Duty::Leading;
+            if !is_leading
+                || !self.peers.has_unreachable_rival().await
+                || !has_lost_most_proxies(zone).await
+            {
+                connected_at = Instant::now();
+            }
+        }
+    }
+
     /// Returns whether another replica has saved a state since this one restored its own. Waits for the answer.
     pub(crate) async fn is_superseded(&self) -> bool {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(2));
@@ -214,4 +238,16 @@ impl Standby {
         }
         std::future::pending().await
     }
+}
+
+/// Returns `false` if the zone does not answer.
+async fn has_lost_most_proxies(zone: &ControlPlaneClient) -> bool {
+    let Ok(status) = zone.status().await else {
+        return false;
+    };
+    let proxies = status.zones.iter().flat_map(|zone| &zone.proxies);
+    let lost = proxies
+        .clone()
+        .filter(|proxy| proxy.state == ProxyState::Disconnected);
+    2 * lost.count() > proxies.count()
 }

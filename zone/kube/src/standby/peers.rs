@@ -124,6 +124,12 @@ impl Peers {
         join_all(probes).await.contains(&true)
     }
 
+    /// Returns whether other pods are in the Service, and packets reach none of them.
+    pub(super) async fn has_unreachable_rival(&self) -> bool {
+        self.others().iter().any(|pod| pod.is_in_service())
+            && !self.reaches_active(&self.identity).await
+    }
+
     /// Asks the other pods themselves, because this one may be cut off from the API server.
     pub(super) async fn another_leads(&self) -> bool {
         let mut probes = Vec::new();
