@@ -145,6 +145,8 @@ def test_each_failure_is_listed_with_its_cause(site, start_server):
         failure = look_up(site, site.get(f"/{code}?token=secret", headers))
         assert (failure["code"], failure["path"]) == (code, f"/{code}"), failure
         assert f"/app.shop/rule/{index}/" in failure["route"], failure
+        if code in (*with_tls, "CONNECTION_REFUSED"):
+            assert failure["endpoint"].endswith(f":{backends[code][0]['port']}"), failure
     assert failure["policies"] == [{"kind": "AuthenticationPolicy", "name": "keys.shop"}]
 
 

@@ -19,8 +19,8 @@ use crate::resource::{TypeUrl, XdsSnapshot};
 /// In microseconds. Missing unless the response was completed.
 const DURATION: &str = "%COMMON_DURATION(DS_RX_BEG:DS_TX_END:us)%";
 /// The milliseconds until the client had sent the request, and until the request ended in any way. Then the
-/// endpoint.
-const WAIT: &str = ",%REQUEST_DURATION%,%DURATION%,%UPSTREAM_REMOTE_ADDRESS%";
+/// endpoint, for which `UPSTREAM_REMOTE_ADDRESS` is empty if no connection was made.
+const WAIT: &str = ",%REQUEST_DURATION%,%DURATION%,%UPSTREAM_HOST%";
 /// The line for each attempt that a backend got and ended without an answer, and the response flags of one.
 const DROP: (&str, [&str; 2]) = ("drop\t%UPSTREAM_CLUSTER_RAW%", ["UC", "UR"]);
 /// A client can choose the ID on some listeners. It can have a tab but no carriage return, so it comes last.

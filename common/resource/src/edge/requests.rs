@@ -26,7 +26,7 @@ pub const ACCESS_LOG_FIELDS: [(&str, &str); 16] = [
     ("duration_ms", "%DURATION%"),
     ("route", "%ROUTE_NAME%"),
     ("cause", "%RESPONSE_CODE_DETAILS%"),
-    ("backend", "%UPSTREAM_REMOTE_ADDRESS%"),
+    ("backend", "%UPSTREAM_HOST%"),
     ("request_id", "%REQ(X-REQUEST-ID)%"),
     ("user_agent", "%REQ(USER-AGENT)%"),
 ];
