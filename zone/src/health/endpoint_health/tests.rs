@@ -8,8 +8,8 @@ use torii_proto::envoy::config::core::v3::{Address, SocketAddress};
 use torii_proto::envoy::config::endpoint::v3::{
     ClusterStats, UpstreamEndpointStats, UpstreamLocalityStats,
 };
-use torii_resource::Resource;
 use torii_resource::format::universal;
+use torii_resource::{Resource, ResourceKey};
 use torii_status_proto::status::v1::{Problem, Severity};
 use torii_status_proto::traffic::v1::LoadReport;
 
@@ -139,6 +139,24 @@ fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
 }
 
 #[test]
+fn failed_connections_are_no_outage_once_a_backend_policy_has_changed() {
+    for kind in ["BackendTLSPolicy", "BackendTrafficPolicy"] {
+        let tracker = EndpointHealthTracker::default();
+        let index = default_index();
+        let stream = tracker.open(&id("gw-1"));
+        let dead = [cluster(
+            SHOP,
+            &[("10.0.0.1", 80, 0, 5), ("10.0.0.2", 80, 0, 5)],
+        )];
+        stream.report(&LoadReport::from_envoy(&dead), at(1));
+        let severity = || problems(&tracker, &index)[0].severity();
+        assert_eq!(severity(), Severity::Error);
+        tracker.record_changes([ResourceKey::new(kind, "", "shop.ns")].iter(), at(2));
+        assert_eq!(severity(), Severity::Warning, "{kind}");
+    }
+}
+
+#[test]
 fn endpoint_health_is_shared_across_clusters() {
     let tracker = EndpointHealthTracker::default();
     let index = default_index();
@@ -206,7 +224,7 @@ fn stale_endpoints_are_dropped() {
     assert_eq!(problems(&tracker, &index).len(), 1);
 
     // The Dataplane is deleted.
-    let key = torii_resource::ResourceKey::new("Dataplane", "default", "cart-1");
+    let key = ResourceKey::new("Dataplane", "default", "cart-1");
     index.apply([(key, None)]);
     assert_eq!(problems(&tracker, &index), []);
     assert!(tracker.for_service(&id("gw-1"), "cart").is_empty());

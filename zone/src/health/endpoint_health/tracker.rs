@@ -9,11 +9,13 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
+use torii_gateway_api::edge::BackendTraffic;
 use torii_index::ProxyId;
 use torii_ir::name::{PROBE_PREFIX, service_of_cluster};
 use torii_render::XdsSnapshot;
+use torii_resource::gateway_api::BackendTLSPolicy;
 use torii_resource::kinds::{ExternalService, Mesh, Secret};
-use torii_resource::{Kind as _, ResourceKey, registry};
+use torii_resource::{JsonKind as _, Kind as _, ResourceKey, registry};
 use torii_status_proto::traffic::v1::{EndpointLoad, LoadReport, LookupState, ProxyState};
 
 use super::dns::{DnsFindings, NamedClusters};
@@ -186,8 +188,12 @@ impl EndpointHealthTracker {
     ) {
         // Whether connections are affected too, by mesh.
         let mut meshes: BTreeMap<&str, bool> = BTreeMap::new();
+        // These kinds belong to no mesh.
+        let mut has_backend_policy = false;
         for key in changed {
             let kind = key.kind.as_str();
+            has_backend_policy |=
+                kind == BackendTLSPolicy::DESCRIPTOR.name || kind == BackendTraffic::KIND;
             let is_policy = || registry::by_name(kind).is_some_and(|kind| kind.policy.is_some());
             if kind == Mesh::DESCRIPTOR.name {
                 meshes.insert(&key.name, true);
@@ -197,12 +203,14 @@ impl EndpointHealthTracker {
                 meshes.entry(&key.mesh).or_default();
             }
         }
-        if meshes.is_empty() {
+        if meshes.is_empty() && !has_backend_policy {
             return;
         }
         let applied = now.checked_add(PROPAGATION_TIME).ok();
         for (id, reported) in &mut self.lock().proxies {
-            let connections = if id.is_zone_proxy() {
+            let connections = if has_backend_policy {
+                Some(&true)
+            } else if id.is_zone_proxy() {
                 meshes.values().max()
             } else {
                 meshes.get(&*id.mesh)
