@@ -94,9 +94,18 @@ pub fn is_within(inner: &PathMatch, outer: &PathMatch, steps: &mut usize) -> boo
     !has_path([inner; 2], &[outer], steps)
 }
 
-/// Returns whether `outer` matches all paths of `inner`, and more. Adds its cost to `steps`.
+/// Returns whether `outer` matches all paths of `inner`, and more. An expression for all that is below a prefix,
+/// such as `/admin/.+`, is only another way to write that prefix. Adds its cost to `steps`.
 pub fn is_narrower(inner: &PathMatch, outer: &PathMatch, steps: &mut usize) -> bool {
-    is_within(inner, outer, steps) && !is_within(outer, inner, steps)
+    if !is_within(inner, outer, steps) {
+        return false;
+    }
+    if let (PathMatch::Regex(_), PathMatch::Prefix(prefix)) = (inner, outer) {
+        // No page of its own is there, or at a path with an empty segment.
+        let rest = PathMatch::Regex(format!("{}(?:/|.*//.*)?", regex_syntax::escape(prefix)));
+        return has_path([outer; 2], &[inner, &rest], steps);
+    }
+    !is_within(outer, inner, steps)
 }
 
 /// Tells the author of a path prefix with a `*` what to write instead.

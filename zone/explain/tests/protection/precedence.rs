@@ -59,6 +59,8 @@ fn hostname_or_expression_does_not_take_protected_requests() {
         ),
         ("route app a.com /admin/help", "a.com/admin/help 200"),
         (r"route app * ~/admin/.*\.css", "a.com/admin/a.css 200"),
+        ("route app * ~/admin/.*", "a.com/admin/x 403"),
+        ("route app a.com ~/admin/[^/]+(/.*)?", "a.com/admin/x 403"),
     ] {
         expect_in_any_order("HTTPRoute", &[admin[0], admin[1], other], pairs);
     }
