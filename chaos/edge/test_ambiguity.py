@@ -146,6 +146,20 @@ def test_no_alias_of_edited_or_matched_header_is_forwarded(deployment):
     assert "forged" not in received.values() and received["x-team-name"] == "shop"
 
 
+def test_no_other_reading_of_protected_query_or_header_is_forwarded(deployment):
+    site = Site(deployment, "HTTPRoute")
+    routes = {"app": site.route("app"), "open": site.route("open", "/admin"), "protected": site.route("protected", "/admin")}
+    for name, value in (("open", "view"), ("protected", "del")):
+        matches = routes[name]["spec"]["rules"][0]["matches"]
+        matches[:] = [{**matches[0], field: [{"name": "do", "value": value}]} for field in ("queryParams", "headers")]
+    site.serve(*routes.values(), policy("AuthorizationPolicy", "nobody", site.on_route("protected"), sourceIPs=NOBODY))
+    expected = {"do=del": 403, "do=%64el": 400, "%64o=del": 400, "do=x&do=del": 400, "do=view&do=del": 400, "do=view": 200, "do=a%20b&to=del": 200}
+    assert {query: site.status(f"/admin?{query}") for query in expected} == expected
+    # The keys differ in case, so that the client sends both.
+    assert site.status("/admin", {"do": "view", "Do": "del"}) == 400
+    assert [site.status("/admin", {"do": value}) for value in ("view", "del")] == [200, 403]
+
+
 def test_refusal_names_its_field(site):
     settings = {"escapedSlashes": "Reject", "headers": {"underscores": "Reject"}}
     site.serve(site.route("app"), policy("ClientTrafficPolicy", "settings", site.on_gateway(), **settings))

@@ -27,7 +27,7 @@ pub fn common_segments(path: &PathMatch) -> String {
     }
 }
 
-/// Returns whether a request may meet both. Clients that repeat a header with two values are left out.
+/// Returns whether a request may meet both. A header or parameter with two values is left out.
 pub fn may_overlap(left: &HttpMatch, right: &HttpMatch) -> bool {
     let conflict = |left: &ValueMatch, right: &ValueMatch| match (left, right) {
         (ValueMatch::Exact(left), ValueMatch::Exact(right)) => left != right,
@@ -44,11 +44,14 @@ pub fn may_overlap(left: &HttpMatch, right: &HttpMatch) -> bool {
             .iter()
             .any(|other| parameter.name == other.name && conflict(&parameter.value, &other.value))
     });
+    !has_header_conflict && !has_query_conflict && may_share_target(left, right)
+}
+
+/// Returns whether a request may have the method and the path of both.
+pub fn may_share_target(left: &HttpMatch, right: &HttpMatch) -> bool {
     left.method
         .zip(right.method)
         .is_none_or(|(left, right)| left == right)
-        && !has_header_conflict
-        && !has_query_conflict
         && may_share_path(&left.path, &right.path)
 }
 

@@ -8,6 +8,8 @@ use super::cost::{MATCH, TEXT, config, regex};
 
 /// A message in a list, or the configuration of a filter.
 const MESSAGE: GatewayCost = config(256);
+/// One byte of a generated expression that is longer than a user's may be.
+const LONG_PATTERN_BYTE: GatewayCost = regex(32);
 
 /// Returns what a part of Envoy's `RouteConfiguration` costs in its memory. `json` has protobuf's JSON mapping.
 pub fn rendered_cost(json: &Value) -> GatewayCost {
@@ -24,7 +26,8 @@ pub fn rendered_cost(json: &Value) -> GatewayCost {
                 let extra = match (name.as_str(), value) {
                     ("routes", Value::Array(routes)) => MATCH.times(routes.len()),
                     ("regex", Value::String(pattern)) => {
-                        regex(re2::program_bytes(pattern).unwrap_or_default())
+                        let by_length = LONG_PATTERN_BYTE.times(pattern.len());
+                        re2::program_bytes(pattern).map_or(by_length, regex)
                     }
                     ("@type", _) => MESSAGE,
                     _ => GatewayCost::default(),

@@ -239,6 +239,15 @@ fn route_of_another_namespace_stays_open_and_is_reported() {
         "Error AuthorizationPolicy staff.ns",
         "HTTPRoute app.guest has precedence",
     );
+    // A client can send both values.
+    let with_value = |value| json!({"matches": [{"queryParams": [{"name": "a", "value": value}]}]});
+    zone.write(&route("app.guest", &["a.com"], with_value("view")));
+    zone.write(&route("admin", &[], with_value("del")));
+    zone.expect("a.com/?a=view&a=del 200");
+    zone.expect_problem(
+        "Error AuthorizationPolicy staff.ns",
+        "HTTPRoute app.guest has precedence",
+    );
 }
 
 #[test]

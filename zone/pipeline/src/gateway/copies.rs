@@ -130,15 +130,21 @@ impl TableCosts {
     }
 }
 
-/// Returns the routes of a host that a later one is a version of, by namespace. The last version of a match
-/// takes all of its requests.
+/// Returns whether translation has added a condition on the path or query, which no HTTPRoute can have.
+fn has_added_condition(route: &ir::Route) -> bool {
+    let mut headers = route.matcher.headers.iter();
+    headers.any(|header| header.name == ":path")
+}
+
+/// Returns the routes of a host that are versions of another, by namespace. The last version without an added
+/// condition takes all requests of its match.
 fn copies<'a>(host: &'a ir::VirtualHost, owner: &str) -> BTreeMap<&'a str, Vec<Arc<ir::Route>>> {
     let mut seen = BTreeSet::new();
     let mut found: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for route in host.routes.iter().rev() {
         if let Some(namespace) = route.namespace()
             && namespace != owner
-            && !seen.insert(&route.id)
+            && (has_added_condition(route) || !seen.insert(&route.id))
         {
             found.entry(namespace).or_default().push(route.clone());
         }
@@ -204,13 +210,18 @@ fn close(host: &mut ir::VirtualHost, namespace: &str) -> BTreeSet<ir::ResourceRe
     for route in host.routes.iter().rev() {
         if route.namespace() != Some(namespace) {
             routes.push(route.clone());
-        } else if seen.insert(&route.id) {
+        } else if !has_added_condition(route) && seen.insert(&route.id) {
             resources.insert(route.source.resource.clone());
-            routes.push(Arc::new(ir::Route {
-                rewrite: None,
-                rule: rule.clone(),
-                ..ir::Route::clone(route)
-            }));
+            let mut closed = ir::Route::clone(route);
+            closed.rewrite = None;
+            closed.rule = rule.clone();
+            // Nothing else refuses the other spellings of its values now.
+            if !route.checks().is_empty() {
+                for parameter in &mut closed.matcher.query {
+                    parameter.value = ir::ValueMatch::Present;
+                }
+            }
+            routes.push(Arc::new(closed));
         }
     }
     routes.reverse();

@@ -165,6 +165,35 @@ fn guards_of_deep_paths_are_charged() {
 }
 
 #[test]
+fn guards_of_queries_stay_within_the_budget() {
+    let mut zone = Zone::new();
+    let open = json!({"backendRefs": [{"name": "app0", "port": 80}]});
+    zone.put_route("open.shop", "a.com", &json!([open]));
+    let mut protected = rule("", 1);
+    for spec in protected["matches"].as_array_mut().unwrap() {
+        spec["queryParams"] = json!([{"name": "a", "value": "b".repeat(1_000)}]);
+    }
+    zone.put_route("app.shop", "a.com", &json!([protected]));
+    zone.put_policy(
+        "AuthorizationPolicy",
+        "shop",
+        json!({"sourceIPs": {"allow": ["192.0.2.0/24"]}}),
+    );
+    let errors = problem_lines(&zone.render().errors);
+    assert!(
+        errors.iter().any(|line| line.contains("budget-regex")),
+        "{errors:#?}"
+    );
+    assert!(zone.rendered_bytes() <= zone.charged_bytes());
+    // A closed match must not take the ordinary requests of other namespaces.
+    let tables = resources_as_json(&zone.render().resources, TypeUrl::Route);
+    let routes = &tables.values().next().unwrap()["virtualHosts"][0]["routes"];
+    let mut routes = routes.as_array().unwrap().iter();
+    let closed = routes.find(|route| route["match"]["pathSeparatedPrefix"] == "/0");
+    assert_eq!(closed.unwrap()["match"]["queryParameters"][0]["name"], "a");
+}
+
+#[test]
 fn namespace_whose_copies_exceed_their_budget_is_closed_on_that_host() {
     let mut zone = Zone::new();
     // Each of the 64 protected matches needs a copy of the large match, which takes 500 KiB.

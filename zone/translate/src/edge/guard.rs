@@ -1,16 +1,17 @@
 //! Decides which paths a host refuses, and which headers it removes, so that no other reading of a request
 //! avoids a protected route (decision 052).
 
+mod conditions;
 mod readings;
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_ir::edge::{
     ClientSettings, DirectResponse, Guards, HiddenCredential, PathGuard, header_alias,
 };
-use torii_ir::{self as ir, Action, PathMatch, PathRewrite, TieBreak};
+use torii_ir::{self as ir, Action, HttpMatch, PathMatch, PathRewrite, TieBreak};
 use torii_protection::overlap::{common_segments, covers_path, may_share_path};
 use torii_resource::edge::is_restriction;
 use torii_resource::hostname::specificity;
@@ -18,6 +19,9 @@ use torii_resource::hostname::specificity;
 use super::path_index::PathIndex;
 use super::precedence::path_condition;
 use readings::{MAX_SEGMENTS, ProtectedPaths};
+
+/// The body of a refusal for a query or a header.
+const AMBIGUOUS_CONDITION: &str = "the request is ambiguous: a backend could read an escaped or repeated query parameter, or a repeated header, as that of another route (ClientTrafficPolicy, ambiguousPaths)";
 
 /// What a client would avoid if its request went to another route, from the least to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,13 +41,16 @@ pub(crate) struct HostGuards {
     pub(crate) guards: Guards,
     /// What routes refuse in place of guards, by the protected match.
     refusals: BTreeMap<ir::RouteId, Vec<Refusal>>,
+    /// The matches whose parameters and headers a request may have only once.
+    unrepeatable: BTreeSet<ir::RouteId>,
 }
 
 /// Other readings of a match, which a route next to it refuses. Unlike a guard, that leaves the routes with
 /// precedence their requests, and needs no list of exceptions, which RE2 could not subtract from an expression.
 struct Refusal {
-    path: PathMatch,
-    readings: String,
+    matcher: HttpMatch,
+    /// The other readings of the path, or `None` if only the query is read differently.
+    readings: Option<String>,
     /// Whether the match itself would take those readings.
     comes_first: bool,
 }
@@ -86,11 +93,16 @@ pub(crate) fn for_host(
 impl HostGuards {
     /// Returns `routes` with the refusals next to their matches, or `None` if there are none.
     pub(crate) fn add_refusals(&self, routes: &[Arc<ir::Route>]) -> Option<Vec<Arc<ir::Route>>> {
-        if self.refusals.is_empty() {
+        if self.refusals.is_empty() && self.unrepeatable.is_empty() {
             return None;
         }
         let mut all = Vec::new();
         for route in routes {
+            if self.unrepeatable.contains(&route.id) {
+                for matcher in conditions::repetitions(&route.matcher) {
+                    all.push(refusing(route, matcher, AMBIGUOUS_CONDITION));
+                }
+            }
             let position = all.len();
             all.push(route.clone());
             for refusal in self.refusals.get(&route.id).into_iter().flatten() {
@@ -103,9 +115,9 @@ impl HostGuards {
         Some(all)
     }
 
-    fn refuse(&mut self, route: &ir::Route, readings: String, comes_first: bool) {
+    fn refuse(&mut self, route: &ir::Route, readings: Option<String>, comes_first: bool) {
         let refusal = Refusal {
-            path: route.matcher.path.clone(),
+            matcher: route.matcher.clone(),
             readings,
             comes_first,
         };
@@ -113,9 +125,46 @@ impl HostGuards {
         of_match.push(refusal);
     }
 
+    /// Refuses the queries and repeated headers with which a client would gain `least` or more.
+    fn guard_conditions(&mut self, routes: &[Arc<ir::Route>], protected: &[usize], least: Gain) {
+        let index =
+            LazyCell::new(|| PathIndex::new(routes.iter().map(|route| &route.matcher.path)));
+        for (position, route) in routes.iter().enumerate() {
+            let matcher = &route.matcher;
+            if matcher.query.is_empty() && matcher.headers.is_empty() {
+                continue;
+            }
+            let above = index.above(&matcher.path).into_iter().flatten();
+            let near: Vec<usize> = above.chain(index.below(&matcher.path)).collect();
+            let is_protected = |position: &usize| protected.binary_search(position).is_ok();
+            if !matcher.query.is_empty()
+                && is_protected(&position)
+                && near
+                    .iter()
+                    .any(|other| gain(route, &routes[*other]) >= least)
+            {
+                self.refuse(route, None, false);
+            }
+            // With a second value, a client could choose this match and have the backend act as for a later one.
+            // Between namespaces, the policy gets an error instead.
+            let takes_from = |later: &Arc<ir::Route>| {
+                later.namespace() == route.namespace() && gain(later, route) >= least
+            };
+            let mut later = near
+                .iter()
+                .filter(|other| **other > position && is_protected(other));
+            if later.any(|other| takes_from(&routes[*other])) {
+                self.unrepeatable.insert(route.id.clone());
+            }
+        }
+    }
+
     /// Refuses the paths with which a client would gain `least` or more.
     fn guard_paths(&mut self, host: &ir::VirtualHost, protected: &[usize], least: Gain) {
         let routes = &host.routes;
+        if !protected.is_empty() {
+            self.guard_conditions(routes, protected, least.max(Gain::Refusal));
+        }
         let mut paths = ProtectedPaths::default();
         let index =
             LazyCell::new(|| PathIndex::new(routes.iter().map(|route| &route.matcher.path)));
@@ -136,7 +185,7 @@ impl HostGuards {
                 && (!is_whole_host || matches!(path, PathMatch::Regex(_)))
                 && let Some(pattern) = readings::in_any_case(path)
             {
-                self.refuse(route, pattern, false);
+                self.refuse(route, Some(pattern), false);
             }
         }
         // An authorization service has rules for paths that the gateway does not know.
@@ -146,7 +195,7 @@ impl HostGuards {
                     continue;
                 }
                 if is_below_other_namespace(route, routes, &index) {
-                    self.refuse(route, readings::subtree(&route.matcher.path), true);
+                    self.refuse(route, Some(readings::subtree(&route.matcher.path)), true);
                 } else {
                     paths.add_subtree(&route.matcher.path);
                 }
@@ -322,28 +371,39 @@ fn reads_whole_path(route: &ir::Route) -> bool {
 impl Refusal {
     /// Returns the route for `route`, which is the match or a [part](super::precedence) of it.
     fn beside(&self, route: &ir::Route) -> Option<Arc<ir::Route>> {
-        let mut refusal = route.clone();
-        let readings = PathMatch::Regex(self.readings.clone());
-        if route.matcher.path == self.path {
-            refusal.matcher.path = readings;
+        let mut matcher = route.matcher.clone();
+        conditions::accept_any_spelling(&mut matcher, &self.matcher.query);
+        let Some(readings) = &self.readings else {
+            return Some(refusing(route, matcher, AMBIGUOUS_CONDITION));
+        };
+        let readings = PathMatch::Regex(readings.clone());
+        if matcher.path == self.matcher.path {
+            matcher.path = readings;
         } else {
-            let written = path_condition(&self.path)?;
-            let mut headers = refusal.matcher.headers.iter_mut();
+            let written = path_condition(&self.matcher.path)?;
+            let mut headers = matcher.headers.iter_mut();
             *headers.find(|header| **header == written)? = path_condition(&readings)?;
         }
-        refusal.rewrite = None;
-        refusal.rule = Arc::new(ir::Rule {
-            request: ir::HeaderEdits::default(),
-            response: ir::HeaderEdits::default(),
-            policies: ir::HttpPolicies::none(),
-            protection: None,
-            action: Action::Respond(Arc::new(DirectResponse {
-                source: route.source.clone(),
-                status: PathGuard::STATUS,
-                content_type: "text/plain".to_owned(),
-                body: format!("{}\n", PathGuard::REASON).into(),
-            })),
-        });
-        Some(Arc::new(refusal))
+        Some(refusing(route, matcher, PathGuard::REASON))
     }
+}
+
+/// Returns a route that refuses the requests of `matcher` for the sake of `route`.
+fn refusing(route: &ir::Route, matcher: HttpMatch, reason: &str) -> Arc<ir::Route> {
+    let mut refusal = route.clone();
+    refusal.matcher = matcher;
+    refusal.rewrite = None;
+    refusal.rule = Arc::new(ir::Rule {
+        request: ir::HeaderEdits::default(),
+        response: ir::HeaderEdits::default(),
+        policies: ir::HttpPolicies::none(),
+        protection: None,
+        action: Action::Respond(Arc::new(DirectResponse {
+            source: route.source.clone(),
+            status: PathGuard::STATUS,
+            content_type: "text/plain".to_owned(),
+            body: format!("{reason}\n").into(),
+        })),
+    });
+    Arc::new(refusal)
 }

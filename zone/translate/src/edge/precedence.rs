@@ -12,7 +12,8 @@ use std::sync::Arc;
 use torii_ir::edge::AccessCheck;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Route, Source};
 use torii_protection::overlap::{
-    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap, wildcard_advice,
+    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap,
+    may_share_target, wildcard_advice,
 };
 use torii_status_proto::status::v1::Severity;
 
@@ -189,7 +190,13 @@ impl<'a> Search<'a> {
         let route = self.route;
         let avoided = avoided_check(route, rival)?;
         let path = &route.matcher.path;
-        if !may_overlap(&route.matcher, &rival.matcher) || covers_strictly(route, whole) {
+        // A parameter or header can have the values of both. Hosts refuse that only within a namespace.
+        let overlaps = if route.namespace() == rival.namespace() {
+            may_overlap(&route.matcher, &rival.matcher)
+        } else {
+            may_share_target(&route.matcher, &rival.matcher)
+        };
+        if !overlaps || covers_strictly(route, whole) {
             return None;
         }
         let is_too_complex = self.steps > MAX_STEPS;

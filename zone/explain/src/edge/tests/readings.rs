@@ -63,6 +63,81 @@ fn other_letter_case_of_protected_path_is_refused() {
     );
 }
 
+/// Adds a condition to the match of the first route.
+fn with_condition(mut documents: Vec<String>, condition: &str) -> Vec<String> {
+    documents[0] = documents[0].replace("{path: ", &format!("{{{condition}, path: "));
+    documents
+}
+
+#[test]
+fn other_spelling_of_protected_query_is_refused() {
+    let exact = "queryParams: [{name: a, value: del}]";
+    for path in ["/", "/admin", "=/admin", "~/adm.n"] {
+        expect(
+            &with_condition(protected(&[path]), exact),
+            "/admin?a=del 403, /admin?a=%64el 400, /admin?%61=de%6C 400, /admin?a=x&a=del 400, /admin?b=1;a=del 400, /admin?a=view%20all&b=del 200, /admin?a=delay 200, /admin?aa=del 200",
+        );
+    }
+    expect(
+        &with_condition(protected(&["~/adm.n"]), exact),
+        "/ADMIN?a=%64el 400, /other?a=%64el 200",
+    );
+    expect(
+        &with_condition(
+            protected(&["/admin"]),
+            "queryParams: [{name: a, type: RegularExpression, value: '^del.*$'}, {name: b, value: x%20y}]",
+        ),
+        "/admin?a=delete&b=x%20y 403, /admin?a=delete&b=x+y 400, /admin?a=%64el&b=x%20y 400, /admin?a=1&a=del&b=x%20y 400, /admin?a=view&b=x+y 200, /admin?a=v%20&b=x+y 200",
+    );
+    expect(
+        &with_condition(
+            protected(&["/admin"]),
+            r"queryParams: [{name: a, type: RegularExpression, value: '.+\Q.pdf\E'}]",
+        ),
+        "/admin?a=x.pdf 403, /admin?a=x%2epdf 400, /admin?a=view&f=x.pdf 200, /admin?a=x-pdf 200",
+    );
+    expect(
+        &with_condition(
+            protected(&["/admin"]),
+            "queryParams: [{name: a, type: RegularExpression, value: 'd.l.{0,255}'}]",
+        ),
+        "/admin?a=d%C3%A9l 400, /admin?a=view 200",
+    );
+}
+
+#[test]
+fn repeated_parameter_does_not_choose_open_rule_with_precedence() {
+    let mut documents = with_condition(
+        protected(&["/admin"]),
+        "queryParams: [{name: a, value: del}]",
+    );
+    for value in ["view", "de", "delay"] {
+        documents.extend(with_condition(
+            vec![route(&format!("open-{value}"), "/admin", FORWARD)],
+            &format!("queryParams: [{{name: a, value: {value}}}]"),
+        ));
+    }
+    expect(
+        &documents,
+        "/admin?a=del 403, /admin?a=view 200, /admin?a=view&a=del 400, /admin?a=de&a=%64el 400, /admin?a=delay&a=del 400, /admin?a=view&b=1&b=2 200",
+    );
+}
+
+#[test]
+fn repeated_parameter_does_not_choose_exception_from_protected_path() {
+    let login = vec![route("login", "/admin", FORWARD)];
+    let mut documents = with_condition(login, "queryParams: [{name: a, value: login}]");
+    documents.extend(protected(&["/admin"]));
+    documents[2] = documents[2].replace(
+        "sourceIPs",
+        "exemptRoutes: [{kind: HTTPRoute, name: login}], sourceIPs",
+    );
+    expect(
+        &documents,
+        "/admin 403, /admin?a=login 200, /admin?a=login&%61=del 400",
+    );
+}
+
 #[test]
 fn reading_with_same_protection_is_not_refused() {
     expect(

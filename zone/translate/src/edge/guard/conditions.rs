@@ -1,0 +1,148 @@
+//! Writes the conditions for the other ways in which backends read a query or a repeated header.
+//!
+//! Envoy compares the first value of a parameter as it is written, and any line of a header. Backends decode
+//! names and values, and many take the last value.
+
+use percent_encoding::percent_decode_str;
+use regex_syntax::escape;
+use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind};
+use torii_ir::{HeaderMatch, HttpMatch, QueryMatch, ValueMatch};
+use torii_resource::re2;
+
+/// A second line of a header is noticed if it is longer, or differs within this many bytes.
+const MAX_COMPARED: usize = 64;
+const ANY_TEXT: &str = "[^&]*";
+
+/// Makes `matcher` accept every query that a backend may read as having `parameters`.
+pub(super) fn accept_any_spelling(matcher: &mut HttpMatch, parameters: &[QueryMatch]) {
+    for parameter in parameters {
+        let value = match &parameter.value {
+            ValueMatch::Exact(text) => format!("={}", spellings(text)),
+            ValueMatch::Prefix(text) => format!("={}{ANY_TEXT}", spellings(text)),
+            ValueMatch::Regex(pattern) => {
+                let values = spellings_of_pattern(pattern);
+                format!("={}", values.as_deref().unwrap_or(ANY_TEXT))
+            }
+            ValueMatch::Present => format!("(?:={ANY_TEXT})?"),
+            ValueMatch::Absent => continue,
+        };
+        let name = spellings(&parameter.name);
+        matcher.query.retain(|other| other != parameter);
+        matcher.headers.push(has_pairs(&format!("{name}{value}")));
+    }
+}
+
+/// Returns the requests of `matcher` that have one of its parameters or headers a second time.
+pub(super) fn repetitions(matcher: &HttpMatch) -> Vec<HttpMatch> {
+    let mut conditions = Vec::new();
+    for parameter in &matcher.query {
+        let pair = format!("{}(?:={ANY_TEXT})?", spellings(&parameter.name));
+        conditions.push(has_pairs(&format!("{pair}[&;](?:.*[&;])?{pair}")));
+    }
+    for header in &matcher.headers {
+        if let ValueMatch::Exact(value) = &header.value {
+            conditions.push(HeaderMatch {
+                name: header.name.clone(),
+                value: other_than(value),
+            });
+        }
+    }
+    let mut all = Vec::new();
+    for condition in conditions {
+        let mut repeated = matcher.clone();
+        repeated.headers.push(condition);
+        all.push(repeated);
+    }
+    all
+}
+
+/// Returns the condition that the query has whole pairs of name and value that match `pattern`.
+fn has_pairs(pattern: &str) -> HeaderMatch {
+    HeaderMatch {
+        name: ":path".to_owned(),
+        value: ValueMatch::Regex(format!(r"[^?]*\?(?:.*[&;])?(?:{pattern})(?:[&;].*)?")),
+    }
+}
+
+/// Returns a condition on all other values. RE2 cannot negate an expression.
+fn other_than(value: &str) -> ValueMatch {
+    let mut alternatives = vec![format!("{}.+", escape(value))];
+    let mut start = String::new();
+    // Envoy matches bytes.
+    for byte in value.bytes().take(MAX_COMPARED) {
+        alternatives.push(format!(r"{start}(?:[^\x{byte:02x}].*)?"));
+        start += &format!(r"\x{byte:02x}");
+    }
+    ValueMatch::Regex(alternatives.join("|"))
+}
+
+/// Returns an expression for all texts that a backend decodes as it does `written`.
+fn spellings(written: &str) -> String {
+    let mut pattern = String::new();
+    for byte in percent_decode_str(written) {
+        pattern += &match byte {
+            b' ' | b'+' => r"(?:\+|%20|%2[bB])".to_owned(),
+            b'&' => "%26".to_owned(),
+            _ => format!(r"(?:\x{byte:02x}|(?i:%{byte:02x}))"),
+        };
+    }
+    pattern
+}
+
+/// Returns an expression for the values that `pattern` may match once they are decoded, or `None` if that is too
+/// large for RE2.
+fn spellings_of_pattern(pattern: &str) -> Option<String> {
+    let expression = regex_syntax::parse(&re2::to_anchored_regex(pattern).ok()?).ok()?;
+    let values = spellings_of_matches(&expression);
+    re2::check(&values).is_ok().then_some(values)
+}
+
+/// Any escapes count as a member of a class, since one character can have several. The parser limits the depth.
+fn spellings_of_matches(expression: &Hir) -> String {
+    match expression.kind() {
+        HirKind::Empty | HirKind::Look(_) => String::new(),
+        HirKind::Literal(literal) => {
+            // Each character stands for one byte.
+            let bytes = String::from_utf8_lossy(&literal.0);
+            let escapes = bytes
+                .chars()
+                .map(|byte| format!("%{:02x}", u32::from(byte)));
+            spellings(&escapes.collect::<String>())
+        }
+        HirKind::Class(Class::Unicode(class)) => {
+            let mut members = ClassUnicode::new(
+                [('\0', '%'), ('\'', '\u{ff}')]
+                    .map(|(first, last)| ClassUnicodeRange::new(first, last)),
+            );
+            members.intersect(class);
+            let mut ranges = String::new();
+            for range in members.ranges() {
+                let [first, last] = [range.start(), range.end()].map(u32::from);
+                ranges += &format!(r"\x{first:02x}-\x{last:02x}");
+                if (first..=last).contains(&u32::from(b' ')) {
+                    ranges.push('+');
+                }
+            }
+            if ranges.is_empty() {
+                "(?:%..)+".to_owned()
+            } else {
+                format!("(?:[{ranges}]|(?:%..)+)")
+            }
+        }
+        HirKind::Class(Class::Bytes(_)) => ANY_TEXT.to_owned(),
+        HirKind::Repetition(repetition) => {
+            let max = repetition.max.map_or(String::new(), |max| max.to_string());
+            format!(
+                "(?:{}){{{},{max}}}",
+                spellings_of_matches(&repetition.sub),
+                repetition.min
+            )
+        }
+        HirKind::Capture(capture) => spellings_of_matches(&capture.sub),
+        HirKind::Concat(parts) => parts.iter().map(spellings_of_matches).collect(),
+        HirKind::Alternation(parts) => {
+            let parts: Vec<_> = parts.iter().map(spellings_of_matches).collect();
+            format!("(?:{})", parts.join("|"))
+        }
+    }
+}
