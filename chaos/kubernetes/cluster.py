@@ -198,15 +198,15 @@ class Cluster:
         self.spawn("kube-scheduler", *common_flags)
         # With one node, the long grace period keeps the nodes from being marked unhealthy. The simulated node sends no heartbeats, and
         # after an API server outage the controller manager could see a stale one before the kubelet renews it.
-        self.spawn(
-            "kube-controller-manager",
+        self.controller_manager_flags = [
             *common_flags,
             "--service-account-private-key-file=accounts.key",
             "--root-ca-file=apiserver.crt",
             "--flex-volume-plugin-dir=/run/flex",
             "--horizontal-pod-autoscaler-sync-period=1s",
-            *[] if self.worker_count else ["--node-monitor-grace-period=1h"],
-        )
+            *([] if self.worker_count else ["--node-monitor-grace-period=1h"]),
+        ]
+        self.spawn("kube-controller-manager", *self.controller_manager_flags)
 
     def start_api_server(self):
         self.spawn("kube-apiserver", *self.api_server_flags)
@@ -215,8 +215,11 @@ class Cluster:
         )
 
     def stop_api_server(self):
-        self.processes["kube-apiserver"].kill()
-        self.processes["kube-apiserver"].wait()
+        self.kill("kube-apiserver")
+
+    def kill(self, program):
+        self.processes[program].kill()
+        self.processes[program].wait()
 
     def helm(self, *args):
         return self.run_command(["helm", *args])

@@ -57,8 +57,12 @@ def api_outage(cluster, _):
     # No pod can move during the outage, so it interrupts a move.
     cluster.kubectl("rollout restart deployment shop")
     cluster.stop_api_server()
+    # With the leader election that it has by default, it exits when it cannot renew its Lease. Its successor gives the
+    # nodes a new grace period. One that outlived the outage would mark their pods as unready.
+    cluster.kill("kube-controller-manager")
     yield
     cluster.start_api_server()
+    cluster.spawn("kube-controller-manager", *cluster.controller_manager_flags)
 
 
 def partition(others):
