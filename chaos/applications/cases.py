@@ -172,7 +172,8 @@ class Vite(Application):
         write("site/index.html", '<p></p><script type="module" src="/main.js"></script>\n')
         write("site/vite.config.mjs", f"export default {{ server: {{ allowedHosts: ['{HOSTNAME}'] }} }};\n")
         self.write_module("first")
-        start("vite", "vite site --port 3000")
+        # It opens the port once as a test, and closes it again.
+        start("vite", "vite site --port 3000", message="ready in")
         # Vite takes only the first address of localhost.
         assert_equal(run(f"{ON_HOST} ss -Hltn sport = :3000").split()[3], "[::1]:3000")
 
