@@ -44,6 +44,25 @@ fn second_hostname_is_reported_until_it_is_protected_or_intended() {
     }
 }
 
+/// A request can have both values, and many backends take the last.
+#[test]
+fn second_hostname_with_another_value_of_a_condition_is_reported() {
+    for field in ["queryParams", "headers"] {
+        let with_value = |name: &str, host: &str, value: &str| {
+            let mut matches = prefix("/admin");
+            matches[0][field] = json!([{"name": "action", "value": value}]);
+            route(name, &[host], json!({"matches": matches}))
+        };
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&with_value("admin", "a.com", "delete"));
+        zone.write(&with_value("view", "a.com", "view"));
+        zone.write("policy staff admin");
+        assert_eq!(zone.problems(), [""; 0], "{field}");
+        zone.write(&with_value("www", "www.a.com", "view"));
+        zone.expect_problem(POLICY, "is bypassed on host www.a.com, port 80");
+    }
+}
+
 #[test]
 fn second_listener_is_reported() {
     let gateway = "{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP}, {name: other, port: 81, protocol: HTTP}]}}";

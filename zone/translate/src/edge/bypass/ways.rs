@@ -9,7 +9,7 @@ use torii_ir::{
 };
 use torii_protection::overlap::{
     has_path, has_rewritten_path, implies_conditions, is_narrower, is_within, may_overlap,
-    may_share_path,
+    may_share_path, may_share_target,
 };
 
 use super::backends;
@@ -285,7 +285,8 @@ pub(super) fn compare(
                     .is_some_and(|gateway| protected.gateways.contains(gateway))
                 || !way.avoids(check, matcher, &received[position], steps)
                 || check.is_intended(&host.domain, port)
-                || !may_overlap(matcher, &received[position])
+                // A request can have two values of a parameter or header, so these separate nothing.
+                || !may_share_target(matcher, &received[position])
             {
                 continue;
             }
