@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use percent_encoding::percent_decode_str;
 use regex_automata::hybrid::dfa::DFA;
 use regex_automata::nfa::thompson;
 use regex_automata::util::start;
@@ -39,12 +40,21 @@ pub fn may_overlap(left: &HttpMatch, right: &HttpMatch) -> bool {
         })
     });
     let has_query_conflict = left.query.iter().any(|parameter| {
-        right
-            .query
-            .iter()
-            .any(|other| parameter.name == other.name && conflict(&parameter.value, &other.value))
+        right.query.iter().any(|other| {
+            parameter.name == other.name
+                && conflict(&parameter.value, &other.value)
+                && !is_same_once_decoded(&parameter.value, &other.value)
+        })
     });
     !has_header_conflict && !has_query_conflict && may_share_target(left, right)
+}
+
+/// Returns whether a backend reads two exact values of a query as the same.
+fn is_same_once_decoded(left: &ValueMatch, right: &ValueMatch) -> bool {
+    let (ValueMatch::Exact(left), ValueMatch::Exact(right)) = (left, right) else {
+        return false;
+    };
+    percent_decode_str(&left.replace('+', " ")).eq(percent_decode_str(&right.replace('+', " ")))
 }
 
 /// Returns whether a request may have the method and the path of both.

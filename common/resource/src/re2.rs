@@ -71,7 +71,15 @@ pub fn check(pattern: &str) -> Result<(), String> {
 /// Returns a user-facing reason. Does not fail for a pattern that passes [`check`], although the
 /// `regex` crate may still find the result too large.
 pub fn to_anchored_regex(pattern: &str) -> Result<String, String> {
-    let normalized = normalize::rewrite(&latin1(pattern))?;
+    to_anchored_unicode_regex(&latin1(pattern))
+}
+
+/// Like [`to_anchored_regex`], but keeps each character of `pattern` whole, as its author reads it.
+///
+/// # Errors
+/// Returns a user-facing reason.
+pub fn to_anchored_unicode_regex(pattern: &str) -> Result<String, String> {
+    let normalized = normalize::rewrite(pattern)?;
     Ok(format!(r"\A(?:{})\z", latin1::ascii_classes(&normalized)))
 }
 

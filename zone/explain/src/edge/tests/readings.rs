@@ -106,6 +106,31 @@ fn other_spelling_of_protected_query_is_refused() {
 }
 
 #[test]
+fn expression_for_query_protects_the_decoded_values() {
+    for (pattern, refused, passed) in [
+        ("d%65l", "del", "dal"),
+        (".*%2F.*", "x/y", "x-y"),
+        ("(?i)x%2fy", "X/Y", "view"),
+        ("x(%2)[fF]y", "x/y", "view"),
+        ("x%[0-9A-F]{2}", "x/", "view"),
+        (r"x(%20|\+)y", "%78+y", "x-y"),
+        ("(?i)é", "%C3%89", "%C3%A8"),
+        ("é+", "%C3%A9%C3%A9", "%C3%A8"),
+        ("[α-ω]x", "%CE%B2x", "bx"),
+        (r"\xc3\xa9", "%C3%A9", "%C3%A8"),
+        ("削除|消去", "%E5%89%8A%E9%99%A4", "%E8%A1%A8%E7%A4%BA"),
+        ("(?i)del", "%44el", "%E8%A1%A8"),
+    ] {
+        let condition =
+            format!("queryParams: [{{name: a, type: RegularExpression, value: '{pattern}'}}]");
+        expect(
+            &with_condition(protected(&["/admin"]), &condition),
+            &format!("/admin?a={refused} 400, /admin?a={passed} 200"),
+        );
+    }
+}
+
+#[test]
 fn repeated_parameter_does_not_choose_open_rule_with_precedence() {
     let mut documents = with_condition(
         protected(&["/admin"]),
@@ -121,6 +146,17 @@ fn repeated_parameter_does_not_choose_open_rule_with_precedence() {
         &documents,
         "/admin?a=del 403, /admin?a=view 200, /admin?a=view&a=del 400, /admin?a=de&a=%64el 400, /admin?a=delay&a=del 400, /admin?a=view&b=1&b=2 200",
     );
+}
+
+#[test]
+fn open_rule_with_precedence_does_not_get_another_spelling() {
+    let open = vec![route("a-open", "/admin", FORWARD)];
+    let mut documents = with_condition(open, "method: GET, queryParams: [{name: a, value: x+%79}]");
+    documents.extend(with_condition(
+        protected(&["/admin"]),
+        "queryParams: [{name: a, value: x%20y}]",
+    ));
+    expect(&documents, "/admin?a=x%20y 403, /admin?a=x+%79 400");
 }
 
 #[test]

@@ -11,6 +11,8 @@ use torii_resource::re2;
 
 /// A second line of a header is noticed if it is longer, or differs within this many bytes.
 const MAX_COMPARED: usize = 64;
+/// A class with up to this many members, such as the cases of a letter, is spelled exactly.
+const MAX_LISTED: usize = 4;
 const ANY_TEXT: &str = "[^&]*";
 
 /// Makes `matcher` accept every query that a backend may read as having `parameters`.
@@ -89,46 +91,26 @@ fn spellings(written: &str) -> String {
     pattern
 }
 
-/// Returns an expression for the values that `pattern` may match once they are decoded, or `None` if that is too
+/// Returns an expression for the values that `pattern` may match once both are decoded, or `None` if that is too
 /// large for RE2.
 fn spellings_of_pattern(pattern: &str) -> Option<String> {
-    let expression = regex_syntax::parse(&re2::to_anchored_regex(pattern).ok()?).ok()?;
+    let expression = regex_syntax::parse(&re2::to_anchored_unicode_regex(pattern).ok()?).ok()?;
     let values = spellings_of_matches(&expression);
     re2::check(&values).is_ok().then_some(values)
 }
 
-/// Any escapes count as a member of a class, since one character can have several. The parser limits the depth.
+/// The parser limits the depth.
 fn spellings_of_matches(expression: &Hir) -> String {
     match expression.kind() {
         HirKind::Empty | HirKind::Look(_) => String::new(),
         HirKind::Literal(literal) => {
-            // Each character stands for one byte.
-            let bytes = String::from_utf8_lossy(&literal.0);
-            let escapes = bytes
-                .chars()
-                .map(|byte| format!("%{:02x}", u32::from(byte)));
-            spellings(&escapes.collect::<String>())
-        }
-        HirKind::Class(Class::Unicode(class)) => {
-            let mut members = ClassUnicode::new(
-                [('\0', '%'), ('\'', '\u{ff}')]
-                    .map(|(first, last)| ClassUnicodeRange::new(first, last)),
-            );
-            members.intersect(class);
-            let mut ranges = String::new();
-            for range in members.ranges() {
-                let [first, last] = [range.start(), range.end()].map(u32::from);
-                ranges += &format!(r"\x{first:02x}-\x{last:02x}");
-                if (first..=last).contains(&u32::from(b' ')) {
-                    ranges.push('+');
-                }
-            }
-            if ranges.is_empty() {
-                "(?:%..)+".to_owned()
-            } else {
-                format!("(?:[{ranges}]|(?:%..)+)")
+            let text = String::from_utf8_lossy(&literal.0);
+            match before_open_escape(&text) {
+                Some(start) => spellings_of_literal(start) + ANY_TEXT,
+                None => spellings_of_literal(&text),
             }
         }
+        HirKind::Class(Class::Unicode(class)) => spellings_of_class(class),
         HirKind::Class(Class::Bytes(_)) => ANY_TEXT.to_owned(),
         HirKind::Repetition(repetition) => {
             let max = repetition.max.map_or(String::new(), |max| max.to_string());
@@ -139,10 +121,80 @@ fn spellings_of_matches(expression: &Hir) -> String {
             )
         }
         HirKind::Capture(capture) => spellings_of_matches(&capture.sub),
-        HirKind::Concat(parts) => parts.iter().map(spellings_of_matches).collect(),
+        HirKind::Concat(parts) => {
+            let mut pattern = String::new();
+            for part in parts {
+                pattern += &spellings_of_matches(part);
+                // The next parts may be digits of the escape, which a decoded value lacks.
+                if has_open_escape(part) {
+                    return pattern + ANY_TEXT;
+                }
+            }
+            pattern
+        }
         HirKind::Alternation(parts) => {
             let parts: Vec<_> = parts.iter().map(spellings_of_matches).collect();
             format!("(?:{})", parts.join("|"))
         }
+    }
+}
+
+/// Returns what precedes an escape that `text` ends in the middle of, as the first part of `%2[fF]` does.
+fn before_open_escape(text: &str) -> Option<&str> {
+    let (start, digits) = text.rsplit_once('%')?;
+    (digits.len() < 2).then_some(start)
+}
+
+fn has_open_escape(expression: &Hir) -> bool {
+    match expression.kind() {
+        HirKind::Literal(literal) => {
+            before_open_escape(&String::from_utf8_lossy(&literal.0)).is_some()
+        }
+        kind => kind.subs().iter().any(has_open_escape),
+    }
+}
+
+/// A character up to U+00FF also stands for one byte, since that is what Envoy takes `\xc3` for.
+fn spellings_of_literal(text: &str) -> String {
+    let mut pattern = String::new();
+    let mut rest = 0;
+    for (position, character) in text.char_indices() {
+        if let Ok(byte @ 0x80..) = u8::try_from(character) {
+            pattern += &spellings(&text[rest..position]);
+            let encoded = spellings(&character.to_string());
+            let single = spellings(&format!("%{byte:02x}"));
+            pattern += &format!("(?:{encoded}|{single})");
+            rest = position + character.len_utf8();
+        }
+    }
+    pattern + &spellings(&text[rest..])
+}
+
+/// Any escapes count as a member of a large class, since one character can have several.
+fn spellings_of_class(class: &ClassUnicode) -> String {
+    let members = class.iter().flat_map(|range| range.start()..=range.end());
+    let members: Vec<char> = members.take(MAX_LISTED + 1).collect();
+    if (1..=MAX_LISTED).contains(&members.len()) {
+        let spell = |member: &char| spellings_of_literal(&member.to_string());
+        let listed: Vec<String> = members.iter().map(spell).collect();
+        return format!("(?:{})", listed.join("|"));
+    }
+    let mut ascii = ClassUnicode::new(
+        [('\0', '%'), ('\'', '\x7f')].map(|(first, last)| ClassUnicodeRange::new(first, last)),
+    );
+    ascii.intersect(class);
+    let mut ranges = String::new();
+    for range in ascii.ranges() {
+        let [first, last] = [range.start(), range.end()].map(u32::from);
+        ranges += &format!(r"\x{first:02x}-\x{last:02x}");
+        if (first..=last).contains(&u32::from(b' ')) {
+            ranges.push('+');
+        }
+    }
+    let others = r"(?:%..|[\x80-\xff])+";
+    if ranges.is_empty() {
+        others.to_owned()
+    } else {
+        format!("(?:[{ranges}]|{others})")
     }
 }
