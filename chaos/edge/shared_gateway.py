@@ -150,11 +150,11 @@ class SharedGateway(abc.ABC):
 
     def observe(self, site, rules, problems):
         deliveries, refused, ways = {}, set(), {}
-        for (host, listener), requests in itertools.groupby(sites.REQUESTS, lambda sent: (sent.host, sent.listener)):
+        for (host, listener), requests in itertools.groupby(sites.requests(site.rules), lambda sent: (sent.host, sent.listener)):
             connection = None
             for sent in requests:
                 connection = connection or Connection(self.address, **self.options(site.slot, listener, host))
-                response = connection.send(sent.path, {"x-api-key": sites.KEYS[sent.level]} if sent.level else {})
+                response = connection.send(sent.path + sent.query, {"x-api-key": sites.KEYS[sent.level]} if sent.level else {})
                 # Any other response, such as 503, could hide an opening.
                 assert response.status in (200, 400, 401, 403, 404, 500), f"seed {site.seed}: {sent}: {response}"
                 if response.status == 200:

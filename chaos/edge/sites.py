@@ -8,6 +8,7 @@ import functools
 import itertools
 import re
 from dataclasses import dataclass
+from urllib.parse import parse_qs, unquote
 
 from chaos.local.resources import GATEWAY_API, kubernetes, policy, secret
 
@@ -33,6 +34,9 @@ SPELLINGS = {
 }
 # A path is a prefix unless it starts with = or ~.
 MATCHES = ("/", "/", "/admin", "/admin", "/admin/help", "=/admin/users", r"~.*\.php", r"~/.*\.json$", "~/admin(/.*)?", "/old")
+# What a rule asks of the parameter `action`. A value that starts with ~ is an expression.
+ACTIONS = ("delete", "view", "~del.*", "~d%65lete")
+QUERIES = ("?action=delete", "?action=d%65lete", "?action=view", "?action=view&action=delete", "?action=delete&action=view")
 KEYS = {"customer": "customer-key", "staff": "staff-key"}
 RULE_HEADER = "x-rule"
 
@@ -70,6 +74,13 @@ class Rule:
     level: str | None = None
     # Whether the rule names its policy in a filter, instead of being its target.
     has_filter: bool = False
+    # An entry of ACTIONS.
+    action: str | None = None
+
+    def matches_query(self, query):
+        """The gateway cannot know which value of a parameter a backend takes, so each one counts."""
+        actions = parse_qs(query).get("action", [])
+        return not self.action or any(re.fullmatch(unquote(self.action.lstrip("~")), action) for action in actions)
 
     def matches_path(self, path):
         if self.path.startswith("~"):
@@ -110,6 +121,9 @@ class Rule:
         if self.level and self.has_filter:
             filters.append({"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "AuthenticationPolicy", "name": f"{self.name}-{self.level}"}})
         rule = {"matches": [{"path": {"type": kind, "value": self.path.lstrip("=~")}}], "filters": filters}
+        if self.action:
+            kind = "RegularExpression" if self.action.startswith("~") else "Exact"
+            rule["matches"][0]["queryParams"] = [{"type": kind, "name": "action", "value": self.action.lstrip("~")}]
         if self.service:
             rule["backendRefs"] = [backend(slot.name(self.service))]
         parents = [{"name": "edge", "sectionName": slot.name(name)} for name in LISTENERS if self.listener in (None, name)]
@@ -140,6 +154,9 @@ def random_site(random, prefix):
     """Returns rules of which the first is protected."""
     main = random.choice(BACKENDS)
     rules = [random_rule(random, f"{prefix}-route-{number}", main) for number in range(random.randint(2, 5))]
+    # A site with conditions needs over four times as many requests.
+    if random.random() < 0.2:
+        rules = [dataclasses.replace(rule, action=random.choice([None, *ACTIONS])) for rule in rules]
     return [dataclasses.replace(rules[0], level="staff", service=rules[0].service or main), *rules[1:]]
 
 
@@ -159,22 +176,37 @@ class Request:
     host: str
     listener: str
     path: str
+    query: str
     level: str | None
 
 
-REQUESTS = [Request(*values) for values in itertools.product(HOSTS, LISTENERS, [*PATHS, *SPELLINGS], [None, *KEYS])]
+def requests(rules):
+    """Returns the requests for a site, in the order of their hosts and listeners."""
+    targets = [(path, "") for path in [*PATHS, *SPELLINGS]]
+    if any(rule.action for rule in rules):
+        targets += itertools.product(PATHS, QUERIES)
+    combinations = itertools.product(HOSTS, LISTENERS, targets, [None, *KEYS])
+    return [Request(host, listener, *target, level) for host, listener, target, level in combinations]
 
 
 def openings(rules, deliveries):
     """Yields each request that has reached a protected backend and path without its key: the request, the protected
     rule, and whether that rule matches the request. `deliveries` has the rule of each request, the path that the backend
-    received, and the page that it served."""
+    received with its query, and the page that it served."""
+    for query in ("", *QUERIES):
+        yield from openings_with_one_query(rules, {request: seen for request, seen in deliveries.items() if request.query == query})
+
+
+def openings_with_one_query(rules, deliveries):
     by_name = {rule.name: rule for rule in rules}
     served = {(by_name[name], request.host, request.listener, request.path) for request, (name, _, _) in deliveries.items()}
     is_open = functools.cache(lambda protected, path: is_open_on_purpose(protected, path, served))
-    for (request, (name, received, page)), protected in itertools.product(deliveries.items(), rules):
+    for (request, (name, target, page)), protected in itertools.product(deliveries.items(), rules):
         rule = by_name[name]
         if not protected.level or request.level == protected.level or rule.service != protected.service:
+            continue
+        received, _, query = target.partition("?")
+        if not protected.matches_query(query):
             continue
         # The gateway cannot know which backends ignore the letter case, so it must assume that of all.
         readings = list(filter(protected.sends, {received.lower(), page}))
