@@ -16,6 +16,7 @@ use clap::Args;
 use serde::Deserialize;
 
 use torii_audit::AuditConfig;
+use torii_auth::tls::check_name;
 use torii_issuers::TenantNetworks;
 use torii_resource::duration::DurationArg;
 use torii_runtime::settings;
@@ -361,6 +362,9 @@ impl ZoneFlags {
             .or(raft.address)
             .unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let mut san = settings::flags_or_file(self.san, file.san);
+        for name in &san {
+            check_name(name)?;
+        }
         if let Some(advertised) = raft.address
             && advertised != address
         {

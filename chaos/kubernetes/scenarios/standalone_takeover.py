@@ -59,9 +59,9 @@ def check_writes(cluster):
 def check_bad_setting(cluster):
     """A pod whose control plane could not start replaces no other."""
     active, deployment = control_plane(cluster), f"deployment torii-control-plane -n {SYSTEM_NAMESPACE}"
-    cluster.helm("upgrade", "torii", REPO_ROOT / "deploy/helm/torii", "-n", SYSTEM_NAMESPACE, "--reuse-values", "--set", "controlPlane.vipCidr=10.0.0.0/99")
+    cluster.helm("upgrade", "torii", REPO_ROOT / "deploy/helm/torii", "-n", SYSTEM_NAMESPACE, "--reuse-values", "--set", "controlPlane.san={1:2:3}")
     describe = lambda: cluster.kubectl(f"get pods -n {SYSTEM_NAMESPACE} -o jsonpath={{..lastState.terminated.message}}").stdout
-    cluster.wait_until("a new pod names the setting", lambda: "10.0.0.0/99" in describe())
+    cluster.wait_until("a new pod names the setting", lambda: "1:2:3" in describe())
     assert control_plane(cluster).name == active.name
     assert cluster.kubectl(f"get {deployment} -o jsonpath={{.status.availableReplicas}}").stdout == "2"
     cluster.helm("rollback", "torii", "-n", SYSTEM_NAMESPACE)

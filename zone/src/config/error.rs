@@ -1,5 +1,6 @@
 //! Why a zone's configuration is invalid.
 
+use torii_auth::tls::TlsError;
 use torii_issuers::InvalidNetwork;
 use torii_runtime::settings::SettingsError;
 use torii_store::InvalidRaftTimeouts;
@@ -31,6 +32,9 @@ pub enum ZoneConfigError {
     /// Invalid `--heartbeat-interval` or `--election-timeout` value.
     #[error("--heartbeat-interval and --election-timeout: {0}")]
     Timeouts(#[from] InvalidRaftTimeouts),
+    /// Invalid `--san` value.
+    #[error("--san: {0}")]
+    San(#[from] TlsError),
     /// A VIP CIDR is invalid.
     #[error("invalid --vip-cidr: {0}")]
     InvalidVipCidr(#[from] VipCidrError),

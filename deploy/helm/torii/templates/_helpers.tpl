@@ -179,6 +179,14 @@ readinessProbe:
 {{- end }}
 {{- end }}
 
+{{/* Variables of the zone. The init container `validate` gets them too. */}}
+{{- define "torii.zoneEnv" -}}
+- { name: TORII_ZONE_NAME, value: {{ .Values.controlPlane.zone | quote }} }
+{{- if eq (include "torii.mode" .) "standalone" }}
+- { name: TORII_ZONE_SAN, value: {{ include "torii.san" . | quote }} }
+{{- end }}
+{{- end }}
+
 {{/* Variables of a node that can have peers, in global and zone mode. */}}
 {{- define "torii.nodeEnv" -}}
 - { name: SAN, value: {{ include "torii.san" . | quote }} }

@@ -172,7 +172,7 @@ spec:
           {{- $container | nindent 10 }}
             {{- include "torii.apiEnv" (list "GLOBAL" $providers $apiCertificate) | nindent 12 }}
             {{- include "torii.backupEnv" $backup | nindent 12 }}
-            - { name: TORII_ZONE_NAME, value: {{ $controlPlane.zone | quote }} }
+            {{- include "torii.zoneEnv" . | nindent 12 }}
           command: [sh, -c, torii global run --validate && torii zone run --validate]
           terminationMessagePolicy: FallbackToLogsOnError
           resources: {{- toYaml $controlPlane.resources | nindent 12 }}
@@ -224,8 +224,7 @@ spec:
       {{- if ne $mode "global" }}
         - name: zone
           {{- $container | nindent 10 }}
-            - name: TORII_ZONE_NAME
-              value: {{ $controlPlane.zone | quote }}
+            {{- include "torii.zoneEnv" . | nindent 12 }}
           {{- if eq $mode "zone" }}
             - name: TORII_ZONE_GLOBAL_ADDRESS
               value: {{ $controlPlane.kdsGlobalAddress }}
@@ -244,8 +243,6 @@ spec:
             - --kuma-token-socket=/tmp/kuma-tokens.sock
             {{- end }}
           {{- else }}
-            - name: TORII_ZONE_SAN
-              value: {{ include "torii.san" . }}
           command: [{{ include "torii.whileActive" (list $mode $listenHost 5670) }}sh, /scripts/zone.sh, {{ $dataDir }}]
           args:
             - "--address={{ $listenAddress }}"
