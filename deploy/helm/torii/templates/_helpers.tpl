@@ -137,6 +137,13 @@ readinessProbe:
 {{ mulf (regexFind "[0-9.]+" .) (hasSuffix "ms" . | ternary 1 1000) | int }}
 {{- end }}
 
+{{/* Converts a quantity such as 512Mi or 50m to a number. */}}
+{{- define "torii.quantity" -}}
+{{- $suffix := regexFind "[a-zA-Z]+$" (toString .) -}}
+{{- $factors := dict "" 1 "n" 1e-9 "u" 1e-6 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}
+{{ mulf (trimSuffix $suffix (toString .)) (get $factors $suffix) }}
+{{- end }}
+
 {{- define "torii.env" -}}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }

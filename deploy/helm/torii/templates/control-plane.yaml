@@ -43,8 +43,23 @@
 {{- end }}
 {{- if eq $mode "zone" }}
 {{- $_ := required "controlPlane.kdsGlobalAddress is required in zone mode. Set it to the KDS address of the global control plane, for example grpcs://global.example.com:5685" $controlPlane.kdsGlobalAddress }}
+{{- range splitList "," $controlPlane.kdsGlobalAddress }}
+{{- if not (regexMatch "^grpcs://[^/ ]+:[0-9]+/?$" .) }}
+{{- fail (printf "controlPlane.kdsGlobalAddress has %q, but each address must be grpcs://HOST:PORT" .) }}
+{{- end }}
+{{- end }}
 {{- $_ := required "controlPlane.zoneToken.secretName is required in zone mode. Set it to the name of a Secret with the zone token in the key `token`" $controlPlane.zoneToken.secretName }}
 {{- $_ := required "controlPlane.tls.kdsZoneClient.secretName is required in zone mode. Set it to the name of a Secret with the global control plane's CA certificate in the key `ca.crt`" $controlPlane.tls.kdsZoneClient.secretName }}
+{{- end }}
+{{- range $key := list "sidecarContainer" "initContainer" }}
+{{- $resources := dig $key "resources" dict $.Values.dataPlane | default dict }}
+{{- range $resource, $limit := $resources.limits }}
+{{- $request := get ($resources.requests | default dict) $resource | default 0 }}
+{{- $most := float64 (include "torii.quantity" $limit) }}
+{{- if and $most (gt (float64 (include "torii.quantity" $request)) $most) }}
+{{- fail (printf "dataPlane.%s.resources.requests.%s is %v, but must not exceed the limit, which is %v. Raise limits.%s too" $key $resource $request $limit $resource) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- $listenAddress := include "torii.listenAddress" . }}
 {{- $listenHost := contains ":" $listenAddress | ternary (printf "[%s]" $listenAddress) $listenAddress }}
