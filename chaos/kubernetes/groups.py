@@ -90,7 +90,7 @@ def zone_nodes_group(clusters):
 
 @group
 def join_group(clusters):
-    return install_with_gateway_api(clusters.start())
+    return install_with_gateway_api(clusters.start(nodes=3), has_defaults=True)
 
 
 @group

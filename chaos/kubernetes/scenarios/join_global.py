@@ -2,7 +2,7 @@
 
 import pytest
 
-from chaos.kubernetes.chart import torii, wait_for_control_plane
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE, torii, wait_for_control_plane
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.gateway_api import application, apply, gateway, programmed_address, route
 from chaos.kubernetes.zones import documented, run_script
@@ -24,4 +24,6 @@ def test_join_global(cluster, clusters):
         cluster.kubectl("rollout status deployment shop --timeout=5m")
         apply(cluster, *application("second"), route("new", {"name": "edge"}, "second", "/new"))
         cluster.wait_until("the zone serves a new route", lambda: http_get(address, "/new", port=80) == "second")
+    events = cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/events?fieldSelector=reason%3DFailedScheduling")["items"]
+    assert not [event["message"] for event in events if "anti-affinity" in event["message"]], "a member waited for the previous pod"
     global_cluster.wait_until("the global control plane sees the gateway", lambda: "edge-torii" in torii(global_cluster, "get dataplanes"))

@@ -170,6 +170,10 @@ spec:
       affinity:
         podAntiAffinity:
           {{- $members := dict "matchLabels" (dict "app" $name) }}
+          {{- if not $isStandalone }}
+          {{- /* When a cluster joins a global control plane, its last standalone pod stays until the members run. */}}
+          {{- $_ := set $members "matchExpressions" (list (dict "key" "statefulset.kubernetes.io/pod-name" "operator" "Exists")) }}
+          {{- end }}
           {{- $onNode := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
           {{- if not (or $isStandalone $controlPlane.allowSharedNodes) }}
           requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $onNode }}]
