@@ -1,4 +1,4 @@
-"""A Gateway follows a Service's `trafficDistribution`, and status warns when one node has all its pods."""
+"""A Gateway follows a Service's `trafficDistribution`, status warns when one node has all its pods, and a deleted pod answers as long as nodes may use it."""
 
 import json
 
@@ -17,14 +17,13 @@ def test_traffic_distribution(cluster):
     pod["spec"]["containers"][0]["command"][-1] = "$(NODE)"
     pod["spec"]["containers"][0]["env"] = [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}]
     on_each_node = resource("apps/v1", "DaemonSet", "near", {"selector": deployment["spec"]["selector"], "template": pod})
-    quick = resource("torii.io/v1alpha1", "GatewayParameters", "near", {"loadBalancerDelaySeconds": 0})
+    quick = resource("torii.io/v1alpha1", "GatewayParameters", "near", {"loadBalancerDelaySeconds": 1})
     infrastructure = {"parametersRef": {"group": "torii.io", "kind": "GatewayParameters", "name": "near"}}
     apply(cluster, on_each_node, service, quick, gateway("near", infrastructure=infrastructure), route("near", {"name": "near"}, "near"))
     programmed_address(cluster, "near")
 
     def has_answers(expected):
-        items = cluster.api.get("/api/v1/namespaces/default/pods?labelSelector=torii.io/deployment%3Dnear-torii")["items"]
-        pods = [Pod(cluster.node, item) for item in items]
+        pods = gateway_pods(cluster)
         return len(pods) == 2 and all({http_get(pod.address, port=80) for _ in range(30)} == expected(pod.spec["nodeName"]) for pod in pods)
 
     for value in ("PreferClose", None, "PreferSameNode"):
@@ -34,8 +33,22 @@ def test_traffic_distribution(cluster):
     warnings = lambda: [found["reason"] for found in json.loads(torii(cluster, "status -o json")).get("problems", []) if found["code"] == "NotFaultTolerant"]
     assert warnings() == []
     cluster.kubectl("cordon node2 node3")
+    deleted = gateway_pods(cluster)[0]
     cluster.kubectl("delete pods --wait=false -l torii.io/deployment=near-torii")
+    cluster.wait_until("a deleted pod is no longer an endpoint", lambda: not is_serving(cluster, deleted))
+    assert http_get(deleted.address, port=80) == deleted.spec["nodeName"]
     cluster.wait_until("status warns", lambda: any("default/near-torii run on the Kubernetes node node1" in text for text in warnings()))
     cluster.kubectl("uncordon node2 node3")
     cluster.kubectl("delete daemonset near")
     delete_all(cluster)
+
+
+def gateway_pods(cluster):
+    items = cluster.api.get("/api/v1/namespaces/default/pods?labelSelector=torii.io/deployment%3Dnear-torii")["items"]
+    return [Pod(cluster.node, item) for item in items]
+
+
+def is_serving(cluster, pod):
+    slices = cluster.api.get("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices")["items"]
+    endpoints = [endpoint for item in slices for endpoint in item["endpoints"] or []]
+    return any(pod.address in endpoint["addresses"] and endpoint["conditions"].get("serving") for endpoint in endpoints)

@@ -36,6 +36,8 @@ const NODE_ENV: &str = "NODE_NAME";
 const REPLICAS_ANNOTATION: &str = "torii.io/replicas";
 /// Seconds in which every node learns of a change of the Service's endpoints.
 const PROPAGATION_SECS: i32 = 5;
+/// Seconds from the start of a drain until no node takes the pod for serving: two failed probes, and their propagation.
+const UNREADY_SECS: u64 = 15;
 /// Two health checks at an interval of 10 s, as the load balancers of most clouds have by default.
 const DEFAULT_LOAD_BALANCER_DELAY_SECS: i32 = 20;
 
@@ -244,7 +246,12 @@ impl DeploymentInput<'_> {
             mount("identity", IDENTITY_DIR, true),
             mount("tmp", "/tmp", false),
         ];
-        let args = vec![format!("--dataplane={dataplane}")];
+        let mut args = vec![format!("--dataplane={dataplane}")];
+        if self.load_balancer_delay().is_some() {
+            // On a node whose pods all terminate, kube-proxy gives the balancer's connections to each that was last ready.
+            let seconds = UNREADY_SECS.min(self.proxy_annotations.drain_secs / 2);
+            args.push(format!("--min-drain-time={seconds}s"));
+        }
         let mut container = common.build("kuma-gateway", args, mounts);
         // In a dual-stack cluster, a pod has one address per IP family.
         let variables = container.env.get_or_insert_default();
