@@ -39,6 +39,10 @@ def test_traffic_distribution(cluster):
     assert http_get(deleted.address, port=80) == deleted.spec["nodeName"]
     cluster.wait_until("status warns", lambda: any("default/near-torii run on the Kubernetes node node1" in text for text in warnings()))
     cluster.kubectl("uncordon node2 node3")
+    cluster.kubectl("create quota no-pods --hard=pods=0")
+    cluster.kubectl("rollout restart deployment near-torii")
+    cluster.wait_until("status names the stuck rollout", lambda: any("default/near-torii cannot start new pods" in text for text in warnings()))
+    cluster.kubectl("delete quota no-pods")
     cluster.kubectl("delete daemonset near")
     delete_all(cluster)
 

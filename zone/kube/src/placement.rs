@@ -1,4 +1,5 @@
-//! Tells the control plane when one node or availability zone holds its quorum, or all pods of a Deployment.
+//! Tells the control plane when one node or availability zone holds its quorum, or all pods of a Deployment, and
+//! when a gateway cannot replace its pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::cluster::{
     watch_config,
 };
 use crate::control_plane::ControlPlaneClient;
-use crate::gateway_instance::observed_metadata;
+use crate::gateway_instance::{ObservedDeployment, observed_metadata, rollout_failure};
 
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 /// Time for which changes of pods are collected, and after which a failed report is repeated.
@@ -53,6 +54,8 @@ struct Placement {
     control_plane: Vec<String>,
     /// By `NAMESPACE/DEPLOYMENT`.
     gateways: BTreeMap<String, Vec<String>>,
+    /// The gateways whose rollout cannot proceed, named in the same way.
+    stuck: BTreeSet<String>,
 }
 
 /// Follows the pods of the control plane, and those of gateways in `gateway_scope`. Runs until a watch ends, which
@@ -68,10 +71,13 @@ pub(crate) async fn run(
     let config = watch_config().labels(&format!("app={}", replicas.name));
     let mut own_events = watch::<PlacedPod>(api, config, &readiness);
     let config = watch_config().labels(&format!("{MANAGED_BY_LABEL}={FIELD_MANAGER}"));
-    let mut gateway_events = match gateway_scope {
-        Some(scope) => scope.watch_builtin::<PlacedPod>(&client, config, &readiness),
-        None => futures::stream::pending().boxed(),
-    };
+    let mut gateway_events = futures::stream::pending().boxed();
+    let mut deployment_events = futures::stream::pending().boxed();
+    if let Some(scope) = gateway_scope {
+        gateway_events = scope.watch_builtin::<PlacedPod>(&client, config.clone(), &readiness);
+        deployment_events = scope.watch_builtin::<ObservedDeployment>(&client, config, &readiness);
+    }
+    let mut deployments = ObjectCache::default();
     let mut own_pods = ObjectCache::default();
     let mut gateway_pods = ObjectCache::default();
     let mut reported = None;
@@ -80,9 +86,10 @@ pub(crate) async fn run(
         tokio::select! {
             Some(event) = own_events.next() => drop(own_pods.apply(event)),
             Some(event) = gateway_events.next() => drop(gateway_pods.apply(event)),
+            Some(event) = deployment_events.next() => drop(deployments.apply(event)),
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                 due = None;
-                let placement = Placement::of(&own_pods, &gateway_pods);
+                let placement = Placement::of(&own_pods, &gateway_pods, &deployments);
                 if !own_pods.has_synced() || reported.as_ref() == Some(&placement) {
                     continue;
                 }
@@ -99,7 +106,11 @@ pub(crate) async fn run(
 }
 
 impl Placement {
-    fn of(replicas: &ObjectCache<PlacedPod>, gateways: &ObjectCache<PlacedPod>) -> Self {
+    fn of(
+        replicas: &ObjectCache<PlacedPod>,
+        gateways: &ObjectCache<PlacedPod>,
+        deployments: &ObjectCache<ObservedDeployment>,
+    ) -> Self {
         let stays = |pod: &&PlacedPod| pod.metadata.deletion_timestamp.is_none();
         let mut placement = Self::default();
         for pod in replicas.all().filter(stays) {
@@ -119,6 +130,14 @@ impl Placement {
                     .entry(name)
                     .or_default()
                     .push(pod.spec.node_name.clone());
+            }
+        }
+        for deployment in deployments.all() {
+            if rollout_failure(deployment).is_some() {
+                let namespace = deployment.namespace().unwrap_or_default();
+                placement
+                    .stuck
+                    .insert(format!("{namespace}/{}", deployment.name_any()));
             }
         }
         placement
@@ -155,12 +174,17 @@ fn warnings(placement: &Placement, needs_quorum: bool, zones: &Zones) -> Vec<Str
             ));
         }
     }
+    for name in &placement.stuck {
+        gateways.push(format!(
+            "the gateway {name} cannot start new pods, so it would not replace a lost one, and its changed settings are not in effect: `kubectl describe` of its Gateway or MeshGatewayInstance has the cause"
+        ));
+    }
     gateways.truncate(MAX_GATEWAYS);
     let nodes = &placement.control_plane;
     let total = nodes.len();
     let replicas = if needs_quorum {
         domain_with(total / 2 + 1, nodes, zones).map(|domain| format!(
-            "most of the {total} members of the control plane run {domain}, whose loss would stop all writes: provide nodes in three availability zones, remove controlPlane.allowSharedNodes, and delete one of those pods with its volume"
+            "most of the {total} members of the control plane run {domain}, whose loss would stop all writes: provide nodes in three availability zones, remove controlPlane.allowSharedNodes if it is set, and delete one of those pods with its volume"
         ))
     } else {
         domain_with(total, nodes, zones).map(|domain| format!(
@@ -223,6 +247,7 @@ mod tests {
             let placement = Placement {
                 control_plane: nodes.clone(),
                 gateways: [("shop/edge".to_owned(), nodes)].into(),
+                ..Placement::default()
             };
             for (needs_quorum, replicas) in [(true, of_quorum), (false, of_deployment)] {
                 let found = warnings(&placement, needs_quorum, &zones);
