@@ -51,6 +51,11 @@
 {{- $_ := required "controlPlane.zoneToken.secretName is required in zone mode. Set it to the name of a Secret with the zone token in the key `token`" $controlPlane.zoneToken.secretName }}
 {{- $_ := required "controlPlane.tls.kdsZoneClient.secretName is required in zone mode. Set it to the name of a Secret with the global control plane's CA certificate in the key `ca.crt`" $controlPlane.tls.kdsZoneClient.secretName }}
 {{- end }}
+{{- range $variable, $_ := $controlPlane.envVars }}
+{{- if regexMatch "^(HOME|TORII_CONFIG|TORII_(GLOBAL|ZONE)_(.*(ADDRESS|_PORT|DIR|_FILE|CONFIG|_SOCKET)|(NODE_)?NAME|JOIN|RAFT|EPHEMERAL))$" $variable }}
+{{- fail (printf "controlPlane.envVars.%s is not allowed, because the chart sets the control plane's names, addresses, ports and paths, and its Services and volumes depend on them. Remove it, or use the chart's value for it" $variable) }}
+{{- end }}
+{{- end }}
 {{- range $key := list "sidecarContainer" "initContainer" }}
 {{- $resources := dig $key "resources" dict $.Values.dataPlane | default dict }}
 {{- range $resource, $limit := $resources.limits }}
