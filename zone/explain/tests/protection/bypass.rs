@@ -64,6 +64,27 @@ fn second_hostname_with_another_value_of_a_condition_is_reported() {
 }
 
 #[test]
+fn rule_with_the_protected_query_leaves_other_spellings_to_the_next() {
+    let mut deletion = prefix("/api");
+    deletion[0]["queryParams"] = json!([{"name": "a", "value": "del"}]);
+    let redirect = json!([{"type": "RequestRedirect", "requestRedirect": {"hostname": "a.com"}}]);
+    let moved = json!({"matches": deletion, "filters": redirect, "backendRefs": []});
+    for hostnames in [&["a.com"][..], &[]] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&route("admin", hostnames, json!({"matches": deletion})));
+        zone.write("policy staff admin");
+        zone.write(&route("moved", &["www.a.com"], moved.clone()));
+        zone.write("route www www.a.com /api");
+        zone.expect("www.a.com/api?a=del 302, www.a.com/api?a=view 200");
+        if hostnames.is_empty() {
+            zone.expect("www.a.com/api?a=%64el 400, www.a.com/api?a=x&a=del 400");
+        } else {
+            zone.expect_problem(POLICY, "is bypassed on host www.a.com, port 80");
+        }
+    }
+}
+
+#[test]
 fn second_listener_is_reported() {
     let gateway = "{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP}, {name: other, port: 81, protocol: HTTP}]}}";
     let mut zone = Zone::new("HTTPRoute");

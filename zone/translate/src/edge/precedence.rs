@@ -168,12 +168,8 @@ impl<'a> Search<'a> {
                 }
                 let takes_all = covers_path(&rival.matcher.path, &matcher.path)
                     && implies_conditions([matcher; 2], &rival.matcher);
-                // An open expression leaves the other letter cases to later routes, and only a part refuses them.
-                let leaves_other_cases = inserted == 0
-                    && matches!(rival.matcher.path, ir::PathMatch::Regex(_))
-                    && matches!(matcher.path, ir::PathMatch::Regex(_))
-                    && self.route.checks().iter().any(|check| rival.lacks(check));
-                if takes_all && !leaves_other_cases || inserted > 0 && self.parts > MAX_PARTS {
+                let leaves_spellings = inserted == 0 && leaves_other_spellings(&rival, self.route);
+                if takes_all && !leaves_spellings || inserted > 0 && self.parts > MAX_PARTS {
                     return;
                 }
             }
@@ -289,6 +285,15 @@ fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
     let is_backend = |cluster: &Arc<str>| servers(cluster).any(|name| backends.contains(&name));
     // Without a backend, the check is for the path, whoever serves it.
     (backends.is_empty() || reached.any(is_backend)).then_some(&check.source)
+}
+
+/// An open route leaves other spellings of its query, and other letter cases of its expression, to later routes. Only a
+/// part of `protected` refuses them.
+fn leaves_other_spellings(rival: &Route, protected: &Route) -> bool {
+    let is_expression = |route: &Route| matches!(route.matcher.path, ir::PathMatch::Regex(_));
+    let is_open = protected.checks().iter().any(|check| rival.lacks(check))
+        || protected.rule.denies() && !rival.rule.denies();
+    is_open && (!rival.matcher.query.is_empty() || is_expression(rival) && is_expression(protected))
 }
 
 fn condition_bytes(route: &Route) -> usize {

@@ -58,7 +58,9 @@ impl<'a> Way<'a> {
         };
         let mut expressions = Vec::new();
         for earlier in &self.host.routes[..self.position] {
-            if matches!(earlier.matcher.path, PathMatch::Regex(_)) {
+            if matches!(earlier.matcher.path, PathMatch::Regex(_))
+                && (earlier.matcher.query.is_empty() || self.is_guarded_by(earlier))
+            {
                 // A protected match that was put before this route has its path as a condition.
                 let mut matcher = earlier.matcher.clone();
                 let implied = path_condition(path);
@@ -134,18 +136,24 @@ impl<'a> Way<'a> {
             && later.any(|other| other.id == route.id && !other.checks().is_empty())
     }
 
-    /// Returns whether other spellings of the paths of `earlier` cannot use this way around `check`, or need not.
+    /// Returns whether the host refuses the other spellings of the requests of `earlier` that would come this way.
+    fn is_guarded_by(self, earlier: &Route) -> bool {
+        let route = self.route();
+        earlier.rule.denies() || earlier.checks().iter().any(|other| route.lacks(other))
+    }
+
+    /// Returns whether other spellings of the requests of `earlier` cannot use this way around `check`, or need not.
     /// A redirect or another backend leaves them to it.
     fn is_shielded_by(self, earlier: &Route, check: &AccessCheck, steps: &mut usize) -> bool {
         let route = self.route();
         let path = &earlier.matcher.path;
-        let is_guarded =
-            earlier.rule.denies() || earlier.checks().iter().any(|other| route.lacks(other));
-        is_guarded
-            || matches!(path, PathMatch::Regex(pattern) if pattern.starts_with("(?i)"))
-            || !earlier.lacks(check)
-            || shares_backend(earlier, route)
-            || is_within(&route.matcher.path, path, steps)
+        if self.is_guarded_by(earlier) || !earlier.lacks(check) || shares_backend(earlier, route) {
+            return true;
+        }
+        // Each query has other spellings.
+        earlier.matcher.query.is_empty()
+            && (matches!(path, PathMatch::Regex(pattern) if pattern.starts_with("(?i)"))
+                || is_within(&route.matcher.path, path, steps))
     }
 }
 
