@@ -114,6 +114,8 @@ fn expression_for_query_protects_the_decoded_values() {
         ("x(%2)[fF]y", "x/y", "view"),
         ("x%[0-9A-F]{2}", "x/", "view"),
         (r"x(%20|\+)y", "%78+y", "x-y"),
+        (r"[a-z0-9%]+\.pdf", "a/b.pdf", "a/b.txt"),
+        ("x[%+]2F", "x/", "view"),
         ("(?i)é", "%C3%89", "%C3%A8"),
         ("é+", "%C3%A9%C3%A9", "%C3%A8"),
         ("[α-ω]x", "%CE%B2x", "bx"),

@@ -19,18 +19,26 @@ const ANY_TEXT: &str = "[^&]*";
 pub(super) fn accept_any_spelling(matcher: &mut HttpMatch, parameters: &[QueryMatch]) {
     for parameter in parameters {
         let value = match &parameter.value {
-            ValueMatch::Exact(text) => format!("={}", spellings(text)),
-            ValueMatch::Prefix(text) => format!("={}{ANY_TEXT}", spellings(text)),
+            ValueMatch::Exact(text) => after_name(&spellings(text), text.is_empty()),
+            ValueMatch::Prefix(text) => after_name(&(spellings(text) + ANY_TEXT), text.is_empty()),
             ValueMatch::Regex(pattern) => {
-                let values = spellings_of_pattern(pattern);
-                format!("={}", values.as_deref().unwrap_or(ANY_TEXT))
+                spellings_of_pattern(pattern).unwrap_or_else(|| after_name(ANY_TEXT, true))
             }
-            ValueMatch::Present => format!("(?:={ANY_TEXT})?"),
+            ValueMatch::Present => after_name(ANY_TEXT, true),
             ValueMatch::Absent => continue,
         };
         let name = spellings(&parameter.name);
         matcher.query.retain(|other| other != parameter);
         matcher.headers.push(has_pairs(&format!("{name}{value}")));
+    }
+}
+
+/// Returns what follows the name of a parameter with one of `values`. An empty value needs no equals sign.
+fn after_name(values: &str, can_be_empty: bool) -> String {
+    if can_be_empty {
+        format!("(?:={values})?")
+    } else {
+        format!("={values}")
     }
 }
 
@@ -91,12 +99,14 @@ fn spellings(written: &str) -> String {
     pattern
 }
 
-/// Returns an expression for the values that `pattern` may match once both are decoded, or `None` if that is too
+/// Returns [`after_name`] for the values that `pattern` may match once both are decoded, or `None` if that is too
 /// large for RE2.
 fn spellings_of_pattern(pattern: &str) -> Option<String> {
     let expression = regex_syntax::parse(&re2::to_anchored_unicode_regex(pattern).ok()?).ok()?;
     let values = spellings_of_matches(&expression);
-    re2::check(&values).is_ok().then_some(values)
+    re2::check(&values).ok()?;
+    let can_be_empty = expression.properties().minimum_len() == Some(0);
+    Some(after_name(&values, can_be_empty))
 }
 
 /// The parser limits the depth.
@@ -150,6 +160,9 @@ fn has_open_escape(expression: &Hir) -> bool {
         HirKind::Literal(literal) => {
             before_open_escape(&String::from_utf8_lossy(&literal.0)).is_some()
         }
+        HirKind::Class(Class::Unicode(class)) => {
+            listed_members(class).is_some_and(|members| members.contains(&'%'))
+        }
         kind => kind.subs().iter().any(has_open_escape),
     }
 }
@@ -170,11 +183,19 @@ fn spellings_of_literal(text: &str) -> String {
     pattern + &spellings(&text[rest..])
 }
 
-/// Any escapes count as a member of a large class, since one character can have several.
-fn spellings_of_class(class: &ClassUnicode) -> String {
+/// Returns the members of a small class.
+fn listed_members(class: &ClassUnicode) -> Option<Vec<char>> {
     let members = class.iter().flat_map(|range| range.start()..=range.end());
     let members: Vec<char> = members.take(MAX_LISTED + 1).collect();
-    if (1..=MAX_LISTED).contains(&members.len()) {
+    (1..=MAX_LISTED).contains(&members.len()).then_some(members)
+}
+
+/// Any escapes count as a member of a large class, since one character can have several.
+fn spellings_of_class(class: &ClassUnicode) -> String {
+    if let Some(members) = listed_members(class) {
+        if members.contains(&'%') {
+            return ANY_TEXT.to_owned();
+        }
         let spell = |member: &char| spellings_of_literal(&member.to_string());
         let listed: Vec<String> = members.iter().map(spell).collect();
         return format!("(?:{})", listed.join("|"));
@@ -182,7 +203,13 @@ fn spellings_of_class(class: &ClassUnicode) -> String {
     let mut ascii = ClassUnicode::new(
         [('\0', '%'), ('\'', '\x7f')].map(|(first, last)| ClassUnicodeRange::new(first, last)),
     );
-    ascii.intersect(class);
+    // With `%`, a class matches the escape of any character.
+    if !class
+        .iter()
+        .any(|range| (range.start()..=range.end()).contains(&'%'))
+    {
+        ascii.intersect(class);
+    }
     let mut ranges = String::new();
     for range in ascii.ranges() {
         let [first, last] = [range.start(), range.end()].map(u32::from);
