@@ -47,6 +47,11 @@ impl MatchedRoute<'_> {
             Action::Forward(forward) => {
                 RequestOutcome::Forwarded(self.forward(forward, headers, notes))
             }
+            // No filter asked for it, so it refuses another reading of the route's match.
+            Action::Respond(response) if response.source == self.route.source => {
+                let reason = response.body.trim_end();
+                RequestOutcome::Answered(LocalReply::by_envoy(response.status, reason))
+            }
             Action::Respond(response) => RequestOutcome::Answered(LocalReply {
                 by: ResponseSource::Route,
                 response_edits: self.response_edits(headers),

@@ -133,6 +133,18 @@ fn expression_for_query_protects_the_decoded_values() {
 }
 
 #[test]
+fn escaped_flag_is_refused_and_not_served() {
+    let any = "queryParams: [{name: a, type: RegularExpression, value: '.*'}]";
+    let mut documents = with_condition(protected(&["/admin"]), any);
+    expect(&documents, "/admin?a 403, /admin?%61 400, /admin?b 200");
+    documents.push(route("site", "/", FORWARD));
+    let documents: Vec<_> = documents.iter().map(String::as_str).collect();
+    let explanation = run(&documents, "/admin?%61= | from 192.0.2.1");
+    assert!(!explanation.outcome.is_served());
+    assert!(summary(&explanation).starts_with("400 the request is ambiguous"));
+}
+
+#[test]
 fn repeated_parameter_does_not_choose_open_rule_with_precedence() {
     let mut documents = with_condition(
         protected(&["/admin"]),
