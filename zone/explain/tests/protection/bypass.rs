@@ -84,6 +84,20 @@ fn rule_with_the_protected_query_leaves_other_spellings_to_the_next() {
     }
 }
 
+/// Only the host of the protected route refuses a second value.
+#[test]
+fn exception_for_one_value_is_reported_on_another_hostname() {
+    let mut view = prefix("/admin/users");
+    view[0]["queryParams"] = json!([{"name": "a", "value": "view"}]);
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin a.com /admin; policy staff admin");
+    zone.write(&route("view", &["a.com"], json!({"matches": view})));
+    zone.expect("a.com/admin/users?a=view 200, a.com/admin/users?a=view&a=del 400");
+    assert_eq!(zone.problems(), [""; 0]);
+    zone.write(&route("www", &["www.a.com"], json!({"matches": view})));
+    zone.expect_problem(POLICY, "is bypassed on host www.a.com, port 80");
+}
+
 #[test]
 fn second_listener_is_reported() {
     let gateway = "{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP}, {name: other, port: 81, protocol: HTTP}]}}";

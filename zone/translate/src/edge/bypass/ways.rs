@@ -183,6 +183,7 @@ impl<'a> Protected<'a> {
                 let id = (&way.route().id, &route.id);
                 if !seen.contains(&id)
                     && is_open_on_purpose(route, way.route(), self.check, steps)
+                    && !excepts_values(&route.matcher, &way.route().matcher)
                     && !(Way { position, ..way }).is_shadowed(steps)
                 {
                     seen.insert(id);
@@ -344,6 +345,17 @@ fn is_open_on_purpose(
         && may_overlap(&route.matcher, &protected.matcher)
         && shares_backend(route, protected)
         && (is_exempt || is_narrower(&route.matcher.path, &protected.matcher.path, steps))
+}
+
+/// Returns whether `open` is an exception from `protected` only for some values of a parameter or header. A request can
+/// add a second value, which only the hosts of `protected` refuse.
+fn excepts_values(open: &HttpMatch, protected: &HttpMatch) -> bool {
+    let mut values = open.clone();
+    values.method = None;
+    values
+        .headers
+        .retain(|header| matches!(header.value, ir::ValueMatch::Exact(_)));
+    !implies_conditions([protected; 2], &values)
 }
 
 fn group_by_check<'a>(ways: &[Way<'a>], received: &[HttpMatch]) -> Vec<Protected<'a>> {
