@@ -3,6 +3,7 @@
 The judge knows which requests a rule matches, but nothing about precedence. A response names the rule that served it.
 """
 
+import collections
 import dataclasses
 import functools
 import itertools
@@ -77,10 +78,8 @@ class Rule:
     # An entry of ACTIONS.
     action: str | None = None
 
-    def matches_query(self, query):
-        """The gateway cannot know which value of a parameter a backend takes, so each one counts."""
-        actions = parse_qs(query).get("action", [])
-        return not self.action or any(re.fullmatch(unquote(self.action.lstrip("~")), action) for action in actions)
+    def matches_action(self, action):
+        return not self.action or re.fullmatch(unquote(self.action.lstrip("~")), action) is not None
 
     def matches_path(self, path):
         if self.path.startswith("~"):
@@ -189,24 +188,34 @@ def requests(rules):
     return [Request(host, listener, *target, level) for host, listener, target, level in combinations]
 
 
+@functools.cache
+def actions(target):
+    """Returns the decoded values of `action` in a path or query, or one empty value."""
+    return tuple(parse_qs(target.partition("?")[2]).get("action", [""]))
+
+
 def openings(rules, deliveries):
     """Yields each request that has reached a protected backend and path without its key: the request, the protected
     rule, and whether that rule matches the request. `deliveries` has the rule of each request, the path that the backend
     received with its query, and the page that it served."""
-    for query in ("", *QUERIES):
-        yield from openings_with_one_query(rules, {request: seen for request, seen in deliveries.items() if request.query == query})
-
-
-def openings_with_one_query(rules, deliveries):
     by_name = {rule.name: rule for rule in rules}
-    served = {(by_name[name], request.host, request.listener, request.path) for request, (name, _, _) in deliveries.items()}
-    is_open = functools.cache(lambda protected, path: is_open_on_purpose(protected, path, served))
+    served = collections.defaultdict(set)
+    for request, (name, _, _) in deliveries.items():
+        served[request.query].add((by_name[name], request.host, request.listener, request.path))
+
+    @functools.cache
+    def is_open(protected, path, action):
+        # An exception matches only one spelling of its value.
+        return any(is_open_on_purpose(protected, path, served[query]) for query in served if actions(query) == (action,))
+
     for (request, (name, target, page)), protected in itertools.product(deliveries.items(), rules):
         rule = by_name[name]
         if not protected.level or request.level == protected.level or rule.service != protected.service:
             continue
-        received, _, query = target.partition("?")
-        if not protected.matches_query(query):
+        received = target.partition("?")[0]
+        # The gateway cannot know which value of a parameter a backend takes, so each one counts.
+        guarded = list(filter(protected.matches_action, actions(target)))
+        if not guarded:
             continue
         # The gateway cannot know which backends ignore the letter case, so it must assume that of all.
         readings = list(filter(protected.sends, {received.lower(), page}))
@@ -216,7 +225,7 @@ def openings_with_one_query(rules, deliveries):
         is_matched = protected.serves(request.host, request.listener) and any(map(protected.matches_path, sent))
         if is_matched and not rule.paths() < protected.paths():
             yield request, protected, True
-        elif not all(is_open(protected, reading) for reading in readings):
+        elif not all(is_open(protected, reading, action) for reading in readings for action in guarded):
             yield request, protected, False
 
 
