@@ -32,7 +32,7 @@ pub enum BackendUse {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServicePortUse {
     /// The Service. Without a namespace, the DNS name, IP address or socket path of a host, or the name of a
-    /// [pool](Self::pool).
+    /// pool.
     pub service: NamespacedName,
     /// The port of the Service. 0 for a Unix socket.
     pub port: u32,
