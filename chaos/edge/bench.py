@@ -5,7 +5,7 @@ instructions of Envoy's worker thread, which other work on the host does not cha
 a MeshGateway.
 
 TORII_BENCH_ONLY selects `policy_costs` or `protected_route_change_ratio`. The latter needs an older binary that has edge policies,
-and is the worst of three route APIs and of a protected and an open route. Its target is 1.2 against commit 757e7d24.
+and is the worst of three route APIs and of a protected and an open route. Its target is 1.1 against commit d4b29904.
 TORII_BENCH_ROUNDS and TORII_BENCH_ROUTES change the size.
 """
 
