@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 180
     container:
       # Binaries that are built on the runner itself would need a newer C library than Debian 12 has.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The tests of the package and the images create namespaces, and buildah's storage cannot be on an overlay.
       options: --privileged --volume /var/lib/containers
     steps:

@@ -6,8 +6,8 @@ runs:
     # Pinned so that lints from a newer compiler are fixed in a separate change.
     - shell: bash
       run: |
-        rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt
-        echo RUSTUP_TOOLCHAIN=1.95.0 >> "$GITHUB_ENV"
+        rustup toolchain install 1.100.1 --profile minimal --component clippy,rustfmt
+        echo RUSTUP_TOOLCHAIN=1.100.1 >> "$GITHUB_ENV"
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

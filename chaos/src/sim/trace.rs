@@ -35,7 +35,7 @@ impl Trace {
     pub fn line(&self, line: fmt::Arguments<'_>) {
         let line = line.to_string();
         let mut lines = self.lines();
-        for byte in line.bytes().chain([b'\n']) {
+        for byte in line.bytes().chain(*b"\n") {
             lines.hash = (lines.hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
         lines.count += 1;

@@ -299,17 +299,16 @@ impl Service {
         if let Some(proxy) = &self.proxy {
             return self.run_alone(proxy).await;
         }
-        let never = match (&self.host.role, &self.global, &self.zone) {
+        match (&self.host.role, &self.global, &self.zone) {
             (Role::First(name), Some(global), Some(zone)) => tokio::select! {
                 never = self.supervise(global) => never?,
                 never = self.manage(name, source) => never?,
                 never = self.run_zone(zone, proxies) => never?,
             },
             (_, _, Some(zone)) => self.run_zone(zone, proxies).await?,
-            (_, Some(node), None) => return self.run_alone(node).await,
-            (_, None, None) => return Ok(Exit::Success),
-        };
-        match never {}
+            (_, Some(node), None) => self.run_alone(node).await,
+            (_, None, None) => Ok(Exit::Success),
+        }
     }
 
     /// Runs the host's only process, which reports its own errors.

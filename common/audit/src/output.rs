@@ -102,11 +102,11 @@ impl Output {
         let mut options = OpenOptions::new();
         let mut file = options.append(true).create(true).mode(0o600).open(path)?;
         // A crash or a full disk can leave half a line, which must not spoil the next one.
-        let mut last = [b'\n'];
+        let mut last = *b"\n";
         if let Some(offset) = file.metadata()?.len().checked_sub(1) {
             let _ = File::open(path).and_then(|file| file.read_exact_at(&mut last, offset));
         }
-        if last != [b'\n'] {
+        if last != *b"\n" {
             file.write_all(b"\n")?;
         }
         Ok(file)

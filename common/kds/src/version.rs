@@ -38,8 +38,8 @@ impl ResourceVersion {
         }
         let (high, low) = text.split_at_checked(32)?;
         let mut bytes = [0; 32];
-        for (half, text) in bytes.chunks_exact_mut(16).zip([high, low]) {
-            half.copy_from_slice(&u128::from_str_radix(text, 16).ok()?.to_be_bytes());
+        for (half, text) in bytes.as_chunks_mut().0.iter_mut().zip([high, low]) {
+            *half = u128::from_str_radix(text, 16).ok()?.to_be_bytes();
         }
         Some(Self(bytes))
     }

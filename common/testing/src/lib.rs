@@ -38,9 +38,9 @@ pub const OTHER_RSA_KEY: &[u8] = include_bytes!("../keys/rsa-2.pem");
 /// # Panics
 /// Panics if the binary has not been built.
 pub fn torii_binary() -> PathBuf {
-    // Test executables are in `target/PROFILE/deps`.
+    // Test executables are in `target/PROFILE/build/PACKAGE/HASH/out`.
     let executable = env::current_exe().unwrap();
-    let binary = executable.ancestors().nth(2).unwrap().join("torii");
+    let binary = executable.ancestors().nth(5).unwrap().join("torii");
     assert!(
         binary.is_file(),
         "{} not found. Run `make build`",

@@ -86,7 +86,7 @@ impl ClosingConnections {
             tokio::select! {
                 Ok(()) = closes_at.changed() => {}
                 () = tokio::time::sleep(CHECK_INTERVAL), if is_waiting => {}
-                else => return std::future::pending().await,
+                else => std::future::pending().await,
             }
         }
     }

@@ -165,7 +165,7 @@ impl Replica {
         self.set_duty(Duty::Starting);
         let Some(standby) = &self.standby else {
             self.serve_active(elector, blocker, replica_tasks).await;
-            return std::future::pending().await;
+            std::future::pending::<!>().await
         };
         standby.wait_for_turn(elector, blocker).await;
         tokio::select! {

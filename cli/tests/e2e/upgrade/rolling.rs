@@ -74,7 +74,7 @@ impl LoadedDeployment<'_> {
     /// Creates markers and changes the route. Never returns.
     async fn write(&self) {
         let client = self.local.client().unwrap();
-        for number in 0.. {
+        for number in 0..usize::MAX {
             let route = route_with_header("x-write", &number.to_string());
             let documents = format!("{}---\n{route}", marker(number));
             let written = client.apply(documents, |_, field| field.to_owned()).await;

@@ -54,14 +54,15 @@ fn main() -> Result<(), Box<dyn Error>> {
             join,
             members @ ..,
         ] if role == "node" => {
-            let members = members.chunks_exact(2);
+            let (members, _) = members.as_chunks();
             runtime.block_on(node::run(node::NodeArgs {
                 name,
                 data_dir: Path::new(dir),
                 client_address,
                 peer_address,
                 members: members
-                    .map(|pair| Member::new(&pair[0], &pair[1]))
+                    .iter()
+                    .map(|[name, address]| Member::new(name, address))
                     .collect(),
                 join: join.parse()?,
             }))

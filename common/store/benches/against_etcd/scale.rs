@@ -77,7 +77,7 @@ async fn add(cluster: &BenchCluster, node: usize) -> Result<(), Box<dyn Error>> 
 }
 
 async fn write_continuously(mut client: Client) {
-    for number in 0.. {
+    for number in 0..=u64::MAX {
         // Failed background writes do not matter.
         let _ = client
             .put(format!("more-{}", number % 100), value(number | 1 << 62))

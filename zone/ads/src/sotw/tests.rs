@@ -189,7 +189,7 @@ fn apply_responses(snapshot: &mut XdsSnapshot, responses: &[DiscoveryResponse]) 
         }
         for any in &response.resources {
             let name = resource_name(type_url, &any.value);
-            let resource = XdsResource::from_body(name.clone(), any.value.clone().into());
+            let resource = XdsResource::from_body(name, any.value.clone().into());
             let resource = match type_url {
                 TypeUrl::Listener => resource.with_routes([Arc::from(ROUTE)]),
                 TypeUrl::Route => {
