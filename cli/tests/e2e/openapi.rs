@@ -20,7 +20,7 @@ use crate::examples::runner::repository_root;
 use crate::{DEADLINE, with_mesh_gateway};
 
 /// The version of Hypothesis determines the requests that a seed generates.
-const PACKAGES: [&str; 2] = ["schemathesis==4.32.5", "hypothesis==6.178.0"];
+const PACKAGES: [&str; 2] = ["schemathesis==4.32.5", "hypothesis==6.179.0"];
 
 /// Operations that would break later requests, so they run last, in this order.
 const DISRUPTIVE_ON_GLOBAL: [&str; 4] = [
