@@ -45,8 +45,7 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
     if let Command::ExecChild(exec) = command {
         return Err(exec.run());
     }
-    // An error means that a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    torii_auth::tls::install_provider();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if matches!(command, Command::Dp(_) | Command::Run(_)) {
         runtime.worker_threads(AGENT_THREADS);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use torii_store::sim::simulated::{HostImage, RaftTrigger, SimHost};
 
 use crate::sim::cluster::SimCluster;
@@ -415,10 +415,7 @@ impl Nemesis {
             Fault::Churn => {
                 let ids: Vec<u64> = cluster.nodes.iter().map(|node| node.member.id).collect();
                 let voters = self.next_voter_count(cluster);
-                cluster.voters = ids
-                    .choose_multiple(&mut self.rng, voters)
-                    .copied()
-                    .collect();
+                cluster.voters = ids.sample(&mut self.rng, voters).copied().collect();
                 cluster.log(format_args!("desired voters: {:?}", cluster.voters));
             }
             Fault::BitRot => {

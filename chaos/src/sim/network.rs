@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::sync::{mpsc, oneshot};
 use torii_store::{CallFuture, Member, Messages, PeerRpc, Replies, RpcError, Store};
 use turmoil::net::UdpSocket;

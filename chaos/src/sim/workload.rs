@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use torii_core::{ResourceKey, Revision};
 use torii_store::{Change, Committed, Error, IdempotencyKey, KeyPrecondition, Op, Proposal, Store};
 

@@ -48,7 +48,9 @@ impl HttpsClient {
         for certificate in CertificateDer::pem_file_iter(ca).unwrap() {
             roots.add(certificate.unwrap()).unwrap();
         }
-        let config = ClientConfig::builder()
+        let config = ClientConfig::builder_with_provider(torii_auth::tls::provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
             .with_root_certificates(roots)
             .with_no_client_auth();
         Self {

@@ -192,7 +192,9 @@ async fn run_tls_client(
     for certificate in &certificates {
         roots.add(certificate.clone()).unwrap();
     }
-    let config = ClientConfig::builder()
+    let config = ClientConfig::builder_with_provider(torii_auth::tls::provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth();
     let connector = TlsConnector::from(Arc::new(config));

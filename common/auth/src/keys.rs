@@ -365,7 +365,7 @@ static ED25519: LazyLock<Option<&dyn SignatureVerificationAlgorithm>> =
     LazyLock::new(|| find_verifier(alg_id::ED25519));
 
 fn find_verifier(id: AlgorithmIdentifier) -> Option<&'static dyn SignatureVerificationAlgorithm> {
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = crate::tls::provider();
     provider
         .signature_verification_algorithms
         .all

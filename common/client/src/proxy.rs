@@ -39,7 +39,7 @@ impl ProxyVariables {
     /// Returns the proxy for `url`, or `None` for a direct connection.
     pub(super) fn select(&self, url: &Uri) -> Result<Option<Proxy>, ClientError> {
         let intercept = |proxy: &str, no_proxy: &str| {
-            let matcher = Matcher::builder().https(proxy).no(no_proxy).build();
+            let matcher = Matcher::builder().https(proxy).no(no_proxy).build_lossy();
             matcher.intercept(url)
         };
         let proxy = self.https_proxy.expose();

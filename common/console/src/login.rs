@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::{Form, Json};
 use axum_extra::extract::CookieJar;
 use axum_extra::extract::cookie::{Cookie, SameSite};
-use maud::Markup;
+use maud::Html;
 use serde::Deserialize;
 use torii_api_types::console::LoginLink;
 use torii_api_types::login::LoginResponse;
@@ -69,7 +69,7 @@ pub(crate) async fn form(
     State(port): State<Port>,
     headers: HeaderMap,
     Query(query): Query<LoginForm>,
-) -> Markup {
+) -> Html {
     // A link from another site arrives without the cookie, so the page tries once more by itself.
     let retry = headers
         .get("sec-fetch-site")

@@ -9,7 +9,7 @@ use axum::extract::{FromRequestParts, Query};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::access::{AccessDecision, UserAccess};
 use torii_api_types::problem::Parameter;
 use torii_auth::AccessVerb;
@@ -122,7 +122,7 @@ impl PageRequest {
     }
 
     /// Returns the hidden field that every POST form needs.
-    pub(crate) fn csrf_field(&self) -> Markup {
+    pub(crate) fn csrf_field(&self) -> Html {
         html! { input type="hidden" name="csrf" value=(self.session.csrf); }
     }
 }
@@ -163,9 +163,9 @@ pub(crate) struct ConsolePage {
     /// Labels and URLs of the pages above this one.
     pub(crate) parents: Vec<(String, String)>,
     /// Shown next to the title.
-    pub(crate) summary: Markup,
-    pub(crate) actions: Markup,
-    pub(crate) body: Markup,
+    pub(crate) summary: Html,
+    pub(crate) actions: Html,
+    pub(crate) body: Html,
     /// The CLI command that gives the same information.
     pub(crate) command: String,
     /// Whether the page stays as it was loaded, because it is a form or is costly to render.
@@ -174,7 +174,7 @@ pub(crate) struct ConsolePage {
 }
 
 impl ConsolePage {
-    pub(crate) fn new(title: impl Into<String>, command: impl Into<String>, body: Markup) -> Self {
+    pub(crate) fn new(title: impl Into<String>, command: impl Into<String>, body: Html) -> Self {
         Self {
             title: title.into(),
             command: command.into(),
@@ -238,7 +238,7 @@ impl ConsoleError {
         )
     }
 
-    pub(crate) fn markup(&self) -> Markup {
+    pub(crate) fn markup(&self) -> Html {
         let content = html! {
             p { (self.detail) }
             @for field in &self.fields {

@@ -1,6 +1,6 @@
 //! Reads and shows traffic counters. Traffic that is unknown is never shown as zero.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::traffic::{OutcomeCounts, TrafficPoint, TrafficReport, TrafficRow};
 
 use crate::links;
@@ -42,12 +42,12 @@ pub(crate) fn error_note(row: Option<&TrafficRow>) -> Option<String> {
 }
 
 /// Renders the headers of [`cells`].
-pub(crate) fn headers() -> Markup {
+pub(crate) fn headers() -> Html {
     html! { th.number { "Req/s" } th.number { "Errors" } th.number { "p95" } }
 }
 
 /// Renders the rate, error share and latency of a row as table cells.
-pub(crate) fn cells(row: Option<&TrafficRow>) -> Markup {
+pub(crate) fn cells(row: Option<&TrafficRow>) -> Html {
     html! {
         @match row {
             Some(row) if !row.stale => {
@@ -65,7 +65,7 @@ pub(crate) fn cells(row: Option<&TrafficRow>) -> Markup {
 }
 
 /// Renders the totals of gateway rows that have a history, with their charts.
-pub(crate) fn tiles(report: &TrafficReport, marks: &[RevisionMark]) -> Markup {
+pub(crate) fn tiles(report: &TrafficReport, marks: &[RevisionMark]) -> Html {
     let rows: Vec<_> = report.rows.iter().filter(|row| !row.stale).collect();
     let steps = rows.iter().map(|row| row.history.len()).max().unwrap_or(0);
     // The points of all rows at each step, oldest first.
@@ -189,7 +189,7 @@ pub(crate) fn tiles(report: &TrafficReport, marks: &[RevisionMark]) -> Markup {
 }
 
 /// Renders how requests ended. Envoy's own responses are apart from those of the backends.
-pub(crate) fn outcomes(counts: &OutcomeCounts) -> Markup {
+pub(crate) fn outcomes(counts: &OutcomeCounts) -> Html {
     let parts = [
         ("good", "2xx", counts.success),
         ("accent", "3xx", counts.redirect),

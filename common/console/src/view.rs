@@ -1,4 +1,4 @@
-//! Markup that several pages share. Maud escapes every value, and nothing here bypasses it.
+//! HTML that several pages share. Maud escapes every value, and nothing here bypasses it.
 
 pub(crate) mod chart;
 pub(crate) mod code;

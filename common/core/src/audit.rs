@@ -65,8 +65,10 @@ impl AuditRecord {
             &self.note,
         );
         // These types always encode. If encoding did fail, the hash would match no valid record.
-        let encoded = postcard::to_extend(&contents, Vec::with_capacity(TYPICAL_RECORD_BYTES))
-            .unwrap_or_default();
+        let mut encoded = Vec::with_capacity(TYPICAL_RECORD_BYTES);
+        if postcard::to_extend(&contents, &mut encoded).is_err() {
+            encoded.clear();
+        }
         Digest::from_parts(&[previous_hash.as_bytes(), &encoded])
     }
 }

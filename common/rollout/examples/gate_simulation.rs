@@ -12,7 +12,7 @@ use std::error::Error;
 
 use rand::distr::weighted::WeightedIndex;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_distr::{Binomial, LogNormal, Poisson};
 use torii_api_types::rollout::{GateScope, RolloutZoneState as State, ScopePart};
 use torii_api_types::traffic::{OutcomeCounts, count_request};

@@ -19,6 +19,9 @@ pub mod stub_server;
 
 use std::env;
 use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
 
 pub use client::{Client, Response};
 pub use echo_server::{EchoServer, serve_http};
@@ -31,6 +34,12 @@ pub use prerequisites::{assert_declared, envoy, kubernetes, kuma_programs, share
 pub const RSA_KEY: &[u8] = include_bytes!("../keys/rsa-1.pem");
 /// A second key like [`RSA_KEY`].
 pub const OTHER_RSA_KEY: &[u8] = include_bytes!("../keys/rsa-2.pem");
+
+/// Returns the crypto provider for tests of crates that cannot use `torii_auth::tls::provider`.
+#[expect(deprecated, reason = "see `torii_auth::tls::provider`")]
+pub fn tls_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
 
 /// Returns the path of the `torii` binary that was built with the same profile as the running test
 /// or benchmark. Cargo rebuilds it only when `torii-cli` is selected too, as the make targets do.

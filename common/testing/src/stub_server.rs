@@ -70,12 +70,11 @@ impl StubServer {
 
     /// Starts a TLS server with a certificate for 127.0.0.1 and `torii.test`.
     pub async fn https(replies: &[StubReply]) -> Self {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
         let names = ["127.0.0.1", "torii.test"].map(str::to_owned);
         let generated = rcgen::generate_simple_self_signed(names).unwrap();
         let key = rustls::pki_types::PrivateKeyDer::try_from(generated.signing_key.serialize_der())
             .unwrap();
-        let config = rustls::ServerConfig::builder_with_provider(provider)
+        let config = rustls::ServerConfig::builder_with_provider(crate::tls_provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

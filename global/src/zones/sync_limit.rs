@@ -135,9 +135,9 @@ mod tests {
             slots: Semaphore::new(1),
             timeout: SLOT_TIMEOUT,
             metrics: InitialSyncMetrics {
-                waiting: Gauge::from_arc(Arc::clone(&waiting)),
-                running: Gauge::from_arc(Arc::clone(&running)),
-                overdue: Counter::from_arc(Arc::clone(&overdue)),
+                waiting: Gauge::from_arc(waiting.clone()),
+                running: Gauge::from_arc(running.clone()),
+                overdue: Counter::from_arc(overdue.clone()),
             },
         };
         let gauge = |gauge: &AtomicU64| f64::from_bits(gauge.load(Ordering::Relaxed));

@@ -25,11 +25,19 @@ const MAX_TTL: libc::c_int = 255;
 
 sockopt_impl!(
     /// Drops the IPv4 packets with a lower time to live.
-    MinTtl, SetOnly, libc::IPPROTO_IP, libc::IP_MINTTL, libc::c_int
+    MinTtl,
+    SetOnly,
+    libc::IPPROTO_IP,
+    libc::IP_MINTTL,
+    libc::c_int
 );
 sockopt_impl!(
     /// Drops the IPv6 packets with a lower hop limit.
-    MinHopCount, SetOnly, libc::IPPROTO_IPV6, libc::IPV6_MINHOPCOUNT, libc::c_int
+    MinHopCount,
+    SetOnly,
+    libc::IPPROTO_IPV6,
+    libc::IPV6_MINHOPCOUNT,
+    libc::c_int
 );
 
 /// Steers the connections to the TCP ports of one Envoy.

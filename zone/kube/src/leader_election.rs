@@ -78,10 +78,16 @@ fn holder(spec: &LeaseSpec) -> &str {
     spec.holder_identity.as_deref().unwrap_or_default()
 }
 
+/// Truncates `time` as the API server does, so that this replica recognizes it later.
+fn micro_time(time: Timestamp) -> MicroTime {
+    // k8s-openapi uses an older version of jiff.
+    let truncated = k8s_openapi::jiff::Timestamp::from_microsecond(time.as_microsecond());
+    MicroTime(truncated.unwrap_or_default())
+}
+
 /// Builds the Lease spec with `identity` as the holder.
 fn holder_spec(before: LeaseSpec, identity: &str, now: Timestamp) -> LeaseSpec {
-    // Truncate as the API server does, so that this replica recognizes the time later.
-    let now = MicroTime(Timestamp::from_microsecond(now.as_microsecond()).unwrap_or(now));
+    let now = micro_time(now);
     let is_holder = holder(&before) == identity;
     let transitions = before.lease_transitions.unwrap_or_default();
     LeaseSpec {
@@ -374,8 +380,8 @@ mod tests {
         let first = holder_spec(LeaseSpec::default(), "a", at(0));
         let second = holder_spec(first.clone(), "a", at(4));
         let third = holder_spec(second.clone(), "b", at(60));
-        assert_eq!(second.acquire_time, Some(MicroTime(at(0))));
-        assert_eq!(second.renew_time, Some(MicroTime(at(4))));
+        assert_eq!(second.acquire_time, Some(micro_time(at(0))));
+        assert_eq!(second.renew_time, Some(micro_time(at(4))));
         let transitions = [first, second, third].map(|spec| spec.lease_transitions);
         assert_eq!(transitions, [Some(1), Some(1), Some(2)]);
     }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rand::Rng;
+use rand::{Rng, RngExt as _};
 use torii_api_types::traffic::OTHER_SERIES;
 use torii_index::ProxyId;
 use torii_status_proto::traffic::v1::{ProxySeries, RequestSample};

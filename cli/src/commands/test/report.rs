@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use maud::{PreEscaped, html};
+use maud::{Html, html};
 use serde::Serialize;
 use torii_explain::RuleId;
 
@@ -117,7 +117,7 @@ impl Report {
         let failures = self.failures(require_all_rules);
         let skipped = total - self.passed - failures;
         let document = html! {
-            (PreEscaped("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"))
+            (Html::from_already_escaped_const("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"))
             testsuites {
                 testsuite name="torii test" tests=(total) failures=(failures) errors="0" skipped=(skipped) {
                     @for test in &self.tests {

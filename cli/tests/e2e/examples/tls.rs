@@ -21,7 +21,9 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) async fn open(gateway: SocketAddr, host: &'static str) -> Result<Self, String> {
         let provider = CryptoProvider::get_default().unwrap();
-        let mut config = ClientConfig::builder()
+        let mut config = ClientConfig::builder_with_provider(provider.clone())
+            .with_safe_default_protocol_versions()
+            .unwrap()
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(NoCertificateVerification(provider.clone())))
             .with_no_client_auth();

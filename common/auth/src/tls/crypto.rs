@@ -12,10 +12,15 @@ use super::error::{TlsError, config_error};
 /// every test that uses TLS (dependencies, trap 3). Idempotent.
 pub fn install_provider() {
     // An error means that a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = Arc::unwrap_or_clone(provider()).install_default();
 }
 
-pub(super) fn provider() -> Arc<CryptoProvider> {
+/// Returns the crypto provider of every TLS connection that Torii itself makes or accepts.
+#[expect(
+    deprecated,
+    reason = "ring lacks a post-quantum key exchange. deny.toml says why aws-lc-rs is not used"
+)]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 

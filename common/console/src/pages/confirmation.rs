@@ -3,7 +3,7 @@
 use axum::http::HeaderMap;
 use axum::http::request::Builder;
 use axum::response::{IntoResponse as _, Redirect, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use torii_api_types::rollout::EMERGENCY_HEADER;
 use torii_resource::edge::{Confirmations, OnUnprotected};
@@ -36,7 +36,7 @@ impl Confirmation {
     }
 
     /// Renders the field that `error` asks for, and a button that repeats the write. `label` is that for an emergency.
-    pub(super) fn controls(&self, error: &ConsoleError, label: &str) -> Markup {
+    pub(super) fn controls(&self, error: &ConsoleError, label: &str) -> Html {
         html! {
             div.card.options {
                 @if lacks(error, EMERGENCY_HEADER) {
@@ -78,7 +78,7 @@ pub(super) fn is_required(error: &ConsoleError) -> bool {
 }
 
 /// Renders the refusal.
-pub(super) fn notice(error: &ConsoleError) -> Markup {
+pub(super) fn notice(error: &ConsoleError) -> Html {
     let title = if lacks(error, EMERGENCY_HEADER) {
         "This would bypass a required RolloutStrategy"
     } else {
@@ -98,7 +98,7 @@ pub(super) async fn send_or_ask(
     write: Builder,
     given: &Confirmation,
     label: &str,
-    hidden: Markup,
+    hidden: Html,
     next: impl FnOnce(&HeaderMap) -> Redirect,
 ) -> Response {
     match request.rest.send(given.add_to(write), String::new()).await {

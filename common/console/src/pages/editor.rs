@@ -10,7 +10,7 @@ use axum::http::header::{CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH};
 use axum::http::request::Builder;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Redirect, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use torii_api_types::batch::AppliedBatch;
@@ -71,7 +71,7 @@ enum Feedback {
     None,
     Invalid(StatusCode, Vec<FieldError>),
     /// Another user's change, as a difference.
-    Conflict(Markup),
+    Conflict(Html),
     /// The write needs a [`Confirmation`].
     Unconfirmed(ConsoleError),
     /// A dry run, and the plan if the user asked for it.
@@ -404,7 +404,7 @@ fn render(
     below_kind(page, address)
 }
 
-fn rollout_controls(form: &EditForm) -> Markup {
+fn rollout_controls(form: &EditForm) -> Html {
     html! {
         div.card.options {
             p.muted { "A rollout serves the change from a few replicas first, and rolls back by itself." }
@@ -415,7 +415,7 @@ fn rollout_controls(form: &EditForm) -> Markup {
     }
 }
 
-fn render_feedback(form: &EditForm, feedback: &Feedback) -> Markup {
+fn render_feedback(form: &EditForm, feedback: &Feedback) -> Html {
     html! {
         @match feedback {
             Feedback::None => {}

@@ -1,6 +1,6 @@
 //! The endpoints and statistics that a proxy's Envoy reports at `/clusters` and `/stats`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use torii_resource::http_path::encode_segment;
 
@@ -18,7 +18,7 @@ const ENDPOINT_STATS: [(&str, &str); 4] = [
 ];
 
 /// Renders the endpoints and the statistics of the proxy `id`, or why they are unavailable.
-pub(super) async fn cards(request: &PageRequest, zone: &str, id: &str) -> Markup {
+pub(super) async fn cards(request: &PageRequest, zone: &str, id: &str) -> Html {
     let clusters = read(request, zone, id, "clusters");
     let stats = read(request, zone, id, "stats");
     match futures::future::try_join(clusters, stats).await {
@@ -73,7 +73,7 @@ fn counter<'a>(host: &'a Value, name: &str) -> &'a str {
     stat.and_then(|stat| stat["value"].as_str()).unwrap_or("0")
 }
 
-fn endpoints(request: &PageRequest, clusters: &Value) -> Markup {
+fn endpoints(request: &PageRequest, clusters: &Value) -> Html {
     let mut rows = Vec::new();
     // The static clusters lead to the control plane and the agent.
     for cluster in
@@ -127,7 +127,7 @@ fn address(address: &Value) -> String {
     }
 }
 
-fn statistics(request: &PageRequest, stats: &Value) -> Markup {
+fn statistics(request: &PageRequest, stats: &Value) -> Html {
     let search = request.parameter("q");
     // Histograms and texts have no number.
     let all = items(&stats["stats"])

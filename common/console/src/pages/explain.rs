@@ -5,7 +5,7 @@ use axum::extract::Query;
 use axum::http::Request;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use torii_api_types::explain::{
     Choice, EditTrace, ExplainRequest, Explanation, Forwarded, GatewayRequest, GatewaySelector,
@@ -122,7 +122,7 @@ async fn explain_in_zones(
     user: &PageRequest,
     form: &ExplainForm,
     status: &Status,
-) -> Result<Markup, ConsoleError> {
+) -> Result<Html, ConsoleError> {
     let body = request_body(form)?;
     let mut zones = fleet::gateway_zones(status, form.gateway.split_once('/'));
     zones.retain(|gateway_zone| form.zone.is_empty() || gateway_zone.zone.name == form.zone);
@@ -205,7 +205,7 @@ fn request_body(form: &ExplainForm) -> Result<String, ConsoleError> {
     serde_json::to_string(&ExplainRequest { selector, request }).map_err(ConsoleError::internal)
 }
 
-fn render(explanation: &Explanation) -> Markup {
+fn render(explanation: &Explanation) -> Html {
     let outcome = &explanation.outcome;
     let backends = outcome
         .backends()
@@ -282,7 +282,7 @@ fn render(explanation: &Explanation) -> Markup {
     }
 }
 
-fn step(title: &str, chosen: Option<&Choice>, others: &[Choice]) -> Markup {
+fn step(title: &str, chosen: Option<&Choice>, others: &[Choice]) -> Html {
     html! {
         @if chosen.is_some() || !others.is_empty() {
             li class=(if chosen.is_some() { "good" } else { "bad" }) {
@@ -302,7 +302,7 @@ fn step(title: &str, chosen: Option<&Choice>, others: &[Choice]) -> Markup {
     }
 }
 
-fn policies(traces: &[PolicyTrace]) -> Markup {
+fn policies(traces: &[PolicyTrace]) -> Html {
     let is_denied = traces
         .iter()
         .any(|trace| trace.result == PolicyResult::Denies);
@@ -320,7 +320,7 @@ fn policies(traces: &[PolicyTrace]) -> Markup {
     }
 }
 
-fn limits(forwarded: &Forwarded) -> Markup {
+fn limits(forwarded: &Forwarded) -> Html {
     let limits = &forwarded.limits;
     let retries = (limits.retries > 0)
         .then(|| format!("{} on {}", limits.retries, limits.retry_on.join(", ")));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::gateway_routes::GatewayRouteList;
 use torii_api_types::status::{ControlPlaneRole, Status};
 use torii_api_types::traffic::{RouteName, TrafficReport};
@@ -195,7 +195,7 @@ fn zone_table(
     gateway: &GatewayInstances<'_>,
     zones: &[GatewayZone<'_>],
     report: &TrafficReport,
-) -> Markup {
+) -> Html {
     html! {
         table {
             thead { tr { th { "Zone" } th { "State" } (traffic::headers()) } }
@@ -262,7 +262,7 @@ fn route_cards(
     zones: &[&ZoneRoutes],
     traffic: &RouteTraffic,
     states: &RouteStates<'_>,
-) -> Markup {
+) -> Html {
     let list = &zones[0].list;
     let names = zones
         .iter()
@@ -287,7 +287,7 @@ fn route_cards(
     }
 }
 
-fn zone_selector(request: &PageRequest, status: &Status, gateway: &GatewayInstances<'_>) -> Markup {
+fn zone_selector(request: &PageRequest, status: &Status, gateway: &GatewayInstances<'_>) -> Html {
     let selected = request.parameter("zone");
     html! {
         @if status.role != ControlPlaneRole::Zone {

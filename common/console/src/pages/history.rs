@@ -6,7 +6,7 @@ use axum::Form;
 use axum::http::{Request, StatusCode};
 use axum::response::Response;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use torii_api_types::audit::AuditPage;
 use torii_api_types::batch::AppliedBatch;
@@ -152,7 +152,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
 
 /// Lists the changed resources that the user can read. Only an administrator can read the audit log,
 /// which has the authors and times.
-async fn list_without_audit(request: &PageRequest, through: u64) -> Result<Markup, ConsoleError> {
+async fn list_without_audit(request: &PageRequest, through: u64) -> Result<Html, ConsoleError> {
     let mut found = Vec::new();
     let mut older = through;
     while older > through.saturating_sub(MAX_REVISIONS_READ) && found.len() < PAGE_SIZE {
@@ -193,9 +193,7 @@ async fn list_without_audit(request: &PageRequest, through: u64) -> Result<Marku
     })
 }
 
-pub(super) fn changed_resources(
-    changes: impl ExactSizeIterator<Item = (Outcome, String)>,
-) -> Markup {
+pub(super) fn changed_resources(changes: impl ExactSizeIterator<Item = (Outcome, String)>) -> Html {
     let omitted = changes.len().saturating_sub(MAX_CHANGES_LISTED);
     html! {
         @for (outcome, name) in changes.take(MAX_CHANGES_LISTED) {
@@ -205,7 +203,7 @@ pub(super) fn changed_resources(
     }
 }
 
-fn older_link(request: &PageRequest, through: u64) -> Markup {
+fn older_link(request: &PageRequest, through: u64) -> Html {
     html! { @if through > 0 { div.pager { a.button href=(request.url_with("through", &through.to_string())) { "Older" } } } }
 }
 
@@ -260,10 +258,7 @@ pub(super) async fn revision(request: PageRequest) -> PageResult {
 }
 
 /// Returns how far a revision has got, in total and in each zone.
-async fn delivery(
-    request: &PageRequest,
-    number: u64,
-) -> Result<(StateLabel, Markup), ConsoleError> {
+async fn delivery(request: &PageRequest, number: u64) -> Result<(StateLabel, Html), ConsoleError> {
     let get = Request::get(format!("/torii/propagation/{number}"));
     let change = request.rest.propagation(get, String::new()).await?;
     let status = request.rest.status().await?;

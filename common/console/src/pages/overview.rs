@@ -5,7 +5,7 @@ mod rollouts;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::rollout::RolloutList;
 use torii_api_types::status::{
     ControlPlaneRole, HostnameState, NodeDisk, ProxyState, RaftTiming, Status,
@@ -65,7 +65,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
 }
 
 /// Renders the state of each gateway in each zone, worst first.
-fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Markup {
+fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Html {
     let mut zones: Vec<_> = status
         .zones
         .iter()
@@ -137,7 +137,7 @@ fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Marku
 }
 
 /// Renders the health of each hostname in each zone, worst first.
-fn hostnames(request: &PageRequest, status: &Status) -> Markup {
+fn hostnames(request: &PageRequest, status: &Status) -> Html {
     let entries = &status.hostnames;
     let zones: BTreeSet<&str> = entries.iter().map(|entry| &*entry.zone).collect();
     let mut rows: Vec<_> = entries
@@ -183,7 +183,7 @@ fn hostnames(request: &PageRequest, status: &Status) -> Markup {
     html! { @if !entries.is_empty() { (card("Hostnames by zone", &aside, &table)) } }
 }
 
-fn members(status: &Status) -> Markup {
+fn members(status: &Status) -> Html {
     let round_trip = |name: &str| status.raft.as_ref()?.round_trip_ms.get(name);
     let mut nodes: Vec<_> = status.nodes.iter().collect();
     nodes.sort_by_key(|node| &node.name);
@@ -221,7 +221,7 @@ fn members(status: &Status) -> Markup {
     html! { @if !status.nodes.is_empty() { (card("Raft members", &aside, &table)) } }
 }
 
-fn expirations(status: &Status) -> Markup {
+fn expirations(status: &Status) -> Html {
     let mut expirations: Vec<_> = status.expirations.iter().collect();
     expirations.sort_by_key(|next| next.expires_at);
     let table = html! {

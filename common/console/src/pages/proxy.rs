@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use torii_api_types::proxy_config::ProxyConfig;
 use torii_api_types::status::ProblemCode;
@@ -30,7 +30,7 @@ enum ProxyView {
     Config,
 }
 
-fn views(zone: &str, id: &str, current: ProxyView) -> Markup {
+fn views(zone: &str, id: &str, current: ProxyView) -> Html {
     let tabs = [
         (ProxyView::Status, "Status", "/gui/proxy", ""),
         (
@@ -162,7 +162,7 @@ pub(super) async fn config(request: PageRequest) -> PageResult {
         .below(&zone, links::zone(&zone)))
 }
 
-fn xds_resources(request: &PageRequest, config: &ProxyConfig, search: &str) -> Markup {
+fn xds_resources(request: &PageRequest, config: &ProxyConfig, search: &str) -> Html {
     let types = [
         ("Listener", &config.listeners),
         ("Routes", &config.routes),
@@ -200,7 +200,7 @@ fn xds_resources(request: &PageRequest, config: &ProxyConfig, search: &str) -> M
     card("Envoy configuration", &aside, &list)
 }
 
-fn certificates(request: &PageRequest, config: &ProxyConfig) -> Markup {
+fn certificates(request: &PageRequest, config: &ProxyConfig) -> Html {
     let all: Vec<_> = config
         .secrets
         .iter()

@@ -4,7 +4,7 @@ use axum::Form;
 use axum::http::header::{CONTENT_TYPE, IF_MATCH};
 use axum::http::{HeaderMap, Request};
 use axum::response::{Redirect, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use torii_api_types::gateway_api::is_written_by_control_plane;
@@ -130,7 +130,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
 }
 
 /// Renders the reason of a state, the effect of a policy, and the state in each zone.
-fn state_card(request: &PageRequest, status: &ResourceStatus) -> Markup {
+fn state_card(request: &PageRequest, status: &ResourceStatus) -> Html {
     let (zones, pager) = paged(request, "zones", 10, &status.zones);
     let table = html! {
         table {
@@ -162,7 +162,7 @@ fn state_card(request: &PageRequest, status: &ResourceStatus) -> Markup {
 async fn acknowledging_proxies(
     request: &PageRequest,
     resource: &ResourceStatus,
-) -> Result<Markup, ConsoleError> {
+) -> Result<Html, ConsoleError> {
     let change = WaitRequest {
         resources: vec![resource.resource.clone()],
         ..WaitRequest::default()
@@ -181,7 +181,7 @@ async fn affected(
     request: &PageRequest,
     address: &ResourceAddress,
     status: Option<&ResourceStatus>,
-) -> Result<Markup, ConsoleError> {
+) -> Result<Html, ConsoleError> {
     const KINDS_WITH_PROXIES: [&str; 5] = [
         "Mesh",
         "MeshGateway",
@@ -216,7 +216,7 @@ async fn affected(
 async fn references(
     request: &PageRequest,
     address: &ResourceAddress,
-) -> Result<Markup, ConsoleError> {
+) -> Result<Html, ConsoleError> {
     // A resource from Kubernetes is stored as `NAME.NAMESPACE` and referred to as `NAME`.
     let short = address
         .name
@@ -275,7 +275,7 @@ fn mentions(field: &str, value: &Value, kind: &str, names: [&str; 2]) -> bool {
     }
 }
 
-fn resource_table(request: &PageRequest, resources: &[(&str, &Value)], advice: &str) -> Markup {
+fn resource_table(request: &PageRequest, resources: &[(&str, &Value)], advice: &str) -> Html {
     let (shown, pager) = paged(request, "offset", PAGE_SIZE, resources);
     html! {
         @if shown.is_empty() { (empty("Nothing found", advice)) } @else {

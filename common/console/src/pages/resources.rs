@@ -1,6 +1,6 @@
 //! Resources: what is stored?
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use torii_api_types::gateway_api::is_written_by_control_plane;
 use torii_api_types::resources::ResourceList;
@@ -176,7 +176,7 @@ fn default_kind(counts: &[KindCount]) -> &'static str {
 }
 
 /// Renders the kinds that have resources by group, and the others in a closed list.
-fn kinds(kinds: Vec<KindCount>, selected: &str, shows_all: bool) -> Markup {
+fn kinds(kinds: Vec<KindCount>, selected: &str, shows_all: bool) -> Html {
     let (used, unused): (Vec<_>, Vec<_>) = kinds
         .into_iter()
         .partition(|(name, _, total)| *total > 0 || *name == selected);
@@ -205,7 +205,7 @@ fn key_of(kind: &str, item: &Value) -> ResourceKey {
     ResourceKey::new(kind, mesh, name)
 }
 
-fn table(kind: &str, has_mesh: bool, items: &[Value], statuses: &[ResourceStatus]) -> Markup {
+fn table(kind: &str, has_mesh: bool, items: &[Value], statuses: &[ResourceStatus]) -> Html {
     html! {
         table {
             thead { tr { th { "Name" } @if has_mesh { th { "Mesh" } } @if has_status(kind) { th { "State" } } th { "Origin" } th.number { "Modified" } } }

@@ -3,7 +3,7 @@
 use axum::Form;
 use axum::http::Request;
 use axum::response::{Redirect, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use torii_api_types::batch::AppliedBatch;
 use torii_api_types::rollout::{
@@ -119,7 +119,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
 }
 
 /// Renders the commands. Each keeps its place, so that an update cannot move another under the pointer.
-fn commands(request: &PageRequest, rollout: &RolloutStatus) -> Markup {
+fn commands(request: &PageRequest, rollout: &RolloutStatus) -> Html {
     let is_allowed = if rollout.from_global {
         request.access.admin
     } else {
@@ -165,15 +165,17 @@ pub(super) async fn submit(request: PageRequest, Form(form): Form<CommandForm>) 
     .await
 }
 
-fn unverified(rollout: &RolloutStatus) -> Markup {
+fn unverified(rollout: &RolloutStatus) -> Html {
     let items = html! {
         @for text in &rollout.unverified { p { (with_code(text)) } }
         @for zone in &rollout.zones { @for text in &zone.unknown { p { "zone " (zone.zone) ": " (with_code(text)) } } }
     };
-    html! { @if !items.0.is_empty() { (callout(Tone::Unknown, "Not verified", &items)) } }
+    let is_verified =
+        rollout.unverified.is_empty() && rollout.zones.iter().all(|zone| zone.unknown.is_empty());
+    html! { @if !is_verified { (callout(Tone::Unknown, "Not verified", &items)) } }
 }
 
-fn stages(rollout: &RolloutStatus) -> Markup {
+fn stages(rollout: &RolloutStatus) -> Html {
     let steps = html! {
         ol.steps {
             @for (index, description) in rollout.stages.iter().enumerate() {
@@ -188,7 +190,7 @@ fn stages(rollout: &RolloutStatus) -> Markup {
     card("Stages", &html! {}, &steps)
 }
 
-fn zones(request: &PageRequest, rollout: &RolloutStatus) -> Markup {
+fn zones(request: &PageRequest, rollout: &RolloutStatus) -> Html {
     let (shown, pager) = paged(request, "zones", PAGE_SIZE, &rollout.zones);
     let table = html! {
         table.rollout {
@@ -225,7 +227,7 @@ fn evidence(
     rollout: &RolloutStatus,
     title: &str,
     select: fn(&RolloutZoneStatus) -> &Vec<SignalEvidence>,
-) -> Markup {
+) -> Html {
     let zones = rollout.zones.iter();
     let rows: Vec<_> = zones
         .flat_map(|zone| {

@@ -5,7 +5,7 @@ mod backends;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::explain::{BackendTrace, EndpointTrace};
 use torii_api_types::gateway_routes::{GatewayRouteList, ListedRoute};
 use torii_api_types::status::{ReportedProblem, ResourceStatus, original_key};
@@ -250,7 +250,7 @@ pub(super) fn diagram(
     zones: &[&ZoneRoutes],
     counters: &RouteTraffic,
     states: &RouteStates<'_>,
-) -> Markup {
+) -> Html {
     let list = &zones[0].list;
     let backends = distinct_backends(list);
     let summaries: Vec<_> = backends
@@ -390,7 +390,7 @@ pub(super) fn table(
     zones: &[&ZoneRoutes],
     counters: &RouteTraffic,
     states: &RouteStates<'_>,
-) -> Markup {
+) -> Html {
     let list = &zones[0].list;
     html! {
         table.routes {

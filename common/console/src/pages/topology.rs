@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use torii_api_types::hostnames::HostnameList;
 use torii_api_types::resources::ResourceList;
@@ -95,7 +95,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     Ok(ConsolePage::new("Topology", "torii get hostnames", body))
 }
 
-fn diagram(status: &Status, zones: &[&ReportedZone], ingresses: &[Ingress<'_>]) -> Markup {
+fn diagram(status: &Status, zones: &[&ReportedZone], ingresses: &[Ingress<'_>]) -> Html {
     let distance = (WIDTH / zones.len() as f64).min(MAX_ZONE_DISTANCE);
     let center =
         |index: usize| WIDTH / 2.0 + (index as f64 - (zones.len() - 1) as f64 / 2.0) * distance;
@@ -155,7 +155,7 @@ fn diagram(status: &Status, zones: &[&ReportedZone], ingresses: &[Ingress<'_>]) 
 
 /// Renders how other zones reach the ingress whose zone ends at `x` and `bottom`: directly, or through
 /// a tunnel to the zone at `acceptor_x`, if that is on the page.
-fn ingress_link(ingress: &Ingress<'_>, (x, bottom): (f64, f64), acceptor_x: Option<f64>) -> Markup {
+fn ingress_link(ingress: &Ingress<'_>, (x, bottom): (f64, f64), acceptor_x: Option<f64>) -> Html {
     let top = bottom - 12.0;
     let (path, label_x, label_y) = match acceptor_x {
         Some(acceptor) => {
@@ -211,7 +211,7 @@ fn zone_nodes(status: &Status, zone: &ReportedZone) -> Vec<DiagramNode> {
     nodes
 }
 
-fn ingress_table(request: &PageRequest, ingresses: &[Ingress<'_>]) -> Markup {
+fn ingress_table(request: &PageRequest, ingresses: &[Ingress<'_>]) -> Html {
     let (shown, pager) = paged(request, "ingresses", 10, ingresses);
     html! {
         @if shown.is_empty() {
@@ -235,7 +235,7 @@ fn ingress_table(request: &PageRequest, ingresses: &[Ingress<'_>]) -> Markup {
     }
 }
 
-fn hostname_table(request: &PageRequest, hostnames: &HostnameList) -> Markup {
+fn hostname_table(request: &PageRequest, hostnames: &HostnameList) -> Html {
     let search = request.parameter("q");
     let names: Vec<_> = hostnames
         .names

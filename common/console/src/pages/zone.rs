@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::status::{
     ControlPlaneRole, ProxyState, ReportedProxy, ReportedZone, Status, product_version,
 };
@@ -60,7 +60,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     })
 }
 
-fn connection(status: &Status, zone: &ReportedZone) -> Markup {
+fn connection(status: &Status, zone: &ReportedZone) -> Html {
     html! {
         @if zone.connected == Some(true) {
             "to " (zone.node)
@@ -74,7 +74,7 @@ fn connection(status: &Status, zone: &ReportedZone) -> Markup {
 }
 
 /// Warns that a page shows the last known state of a zone that does not report.
-pub(super) fn staleness(status: &Status, zone: &ReportedZone) -> Markup {
+pub(super) fn staleness(status: &Status, zone: &ReportedZone) -> Html {
     let text = html! { p { "Zone " (zone.name) ": " (widgets::data_age(zone)) ". Its proxies may still be serving. " (zone.disconnect_reason) } };
     html! { @if !fleet::is_reporting(status, zone) { (callout(Tone::Unknown, "The current state is unknown", &text)) } }
 }
@@ -118,7 +118,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
 }
 
 /// Renders proxies with their zones, worst first.
-pub(super) fn proxy_table(request: &PageRequest, proxies: &[(&str, &ReportedProxy)]) -> Markup {
+pub(super) fn proxy_table(request: &PageRequest, proxies: &[(&str, &ReportedProxy)]) -> Html {
     let mut proxies = proxies.to_vec();
     proxies.sort_by_key(|(_, proxy)| Reverse(fleet::proxy_state(proxy).0));
     let (shown, pager) = paged(request, "proxies", 10, &proxies);
@@ -148,7 +148,7 @@ pub(super) fn proxy_table(request: &PageRequest, proxies: &[(&str, &ReportedProx
 }
 
 /// Names the version that a proxy serves. Without a report, it could be a canary.
-pub(super) fn proxy_version(proxy: &ReportedProxy) -> Markup {
+pub(super) fn proxy_version(proxy: &ReportedProxy) -> Html {
     match proxy.state {
         ProxyState::Unknown | ProxyState::Disconnected => html! { "unknown" },
         _ => widgets::version(proxy.rollout.as_deref()),

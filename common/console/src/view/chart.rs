@@ -1,6 +1,6 @@
 //! Charts as inline SVG. Colors come from classes, because the security policy forbids inline styles.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const WIDTH: f64 = 300.0;
 const HEIGHT: f64 = 60.0;
@@ -27,7 +27,7 @@ pub(crate) fn area(
     series: &ChartSeries,
     step_seconds: u64,
     marks: &[RevisionMark],
-) -> Markup {
+) -> Html {
     let values = &series.values;
     let peak = values.iter().flatten().copied().fold(0.0, f64::max);
     let step = WIDTH / values.len().max(1) as f64;
@@ -75,7 +75,7 @@ pub(crate) fn area(
 }
 
 /// Renders a stacked bar and its legend from the class, label and percentage of each part.
-pub(crate) fn shares(title: &str, parts: &[(&str, &str, f64)]) -> Markup {
+pub(crate) fn shares(title: &str, parts: &[(&str, &str, f64)]) -> Html {
     let starts = parts.iter().scan(0.0, |end, (.., share)| {
         Some(std::mem::replace(end, *end + share))
     });
@@ -106,7 +106,7 @@ impl DiagramNode {
     pub(crate) const HEIGHT: f64 = 48.0;
 
     /// Renders the box with its left edge at `x`, centered on `y`. Long text is shortened.
-    pub(crate) fn draw(&self, x: f64, y: f64, width: f64) -> Markup {
+    pub(crate) fn draw(&self, x: f64, y: f64, width: f64) -> Html {
         let fit = |text: &str, reserved: usize, character_width: f64| {
             let characters = ((width - 24.0) / character_width) as usize;
             super::widgets::shorten(text, characters.saturating_sub(reserved).max(4))
@@ -125,7 +125,7 @@ impl DiagramNode {
 }
 
 /// Renders a curve between two boxes that are side by side.
-pub(crate) fn edge(class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) -> Markup {
+pub(crate) fn edge(class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) -> Html {
     let middle = f64::midpoint(x1, x2);
     let path = format!("M{x1:.0} {y1:.0}C{middle:.0} {y1:.0} {middle:.0} {y2:.0} {x2:.0} {y2:.0}");
     html! { path class={ "edge " (class) } d=(path) {} }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
 use torii_api_types::batch::AppliedDocument;
@@ -17,7 +17,7 @@ const DIFF_TIMEOUT: Duration = Duration::from_millis(200);
 const CONTEXT_LINES: usize = 4;
 
 /// Renders one line of YAML with its key emphasized.
-fn line(text: &str) -> Markup {
+fn line(text: &str) -> Html {
     let (indent, rest) = text.split_at(text.len() - text.trim_start_matches([' ', '-']).len());
     let key = rest
         .split_once(": ")
@@ -28,12 +28,12 @@ fn line(text: &str) -> Markup {
     html! { (indent) @if !key.is_empty() { span.key { (key) } } (rest[key.len()..]) }
 }
 
-pub(crate) fn listing(yaml: &str) -> Markup {
+pub(crate) fn listing(yaml: &str) -> Html {
     html! { div.code.numbered { @for text in yaml.lines() { div { (line(text)) } } } }
 }
 
 /// Renders some lines of a text, and marks those that contain `search`.
-pub(crate) fn excerpt(yaml: &str, lines: Range<usize>, search: &str) -> Markup {
+pub(crate) fn excerpt(yaml: &str, lines: Range<usize>, search: &str) -> Html {
     let omitted = yaml.lines().count().saturating_sub(lines.end);
     html! {
         div.code {
@@ -46,7 +46,7 @@ pub(crate) fn excerpt(yaml: &str, lines: Range<usize>, search: &str) -> Markup {
     }
 }
 
-pub(crate) fn diff(before: &str, after: &str) -> Markup {
+pub(crate) fn diff(before: &str, after: &str) -> Html {
     let diff = TextDiff::configure()
         .timeout(DIFF_TIMEOUT)
         .diff_lines(before, after);
@@ -70,7 +70,7 @@ pub(crate) fn diff(before: &str, after: &str) -> Markup {
 }
 
 /// Renders what happened to a resource.
-pub(crate) fn outcome(outcome: Outcome) -> Markup {
+pub(crate) fn outcome(outcome: Outcome) -> Html {
     let class = match outcome {
         Outcome::Created => "good",
         Outcome::Deleted => "bad",
@@ -80,7 +80,7 @@ pub(crate) fn outcome(outcome: Outcome) -> Markup {
 }
 
 /// Renders the change of one resource, without its secrets.
-pub(crate) fn change(change: &AppliedDocument) -> Markup {
+pub(crate) fn change(change: &AppliedDocument) -> Html {
     let yaml = |side: &Option<Value>| {
         let shown = side
             .clone()

@@ -1,6 +1,6 @@
 //! The frame around a page, and the login page.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use torii_api_types::login::LoginProvider;
 use torii_resource::Mode;
 
@@ -60,7 +60,7 @@ const SECTIONS: [(&str, &str, &[&str], &str); 8] = [
     ),
 ];
 
-fn head(title: &str) -> Markup {
+fn head(title: &str) -> Html {
     html! {
         head {
             meta charset="utf-8";
@@ -75,12 +75,12 @@ fn head(title: &str) -> Markup {
     }
 }
 
-fn logo() -> Markup {
+fn logo() -> Html {
     html! { img src=(assets::url("icon.svg")) alt="" width="28" height="28"; "Torii" }
 }
 
 /// Renders a whole page. Only the response to a GET can open an event stream at its own URL.
-pub(crate) fn document(request: &PageRequest, page: &ConsolePage, has_stream: bool) -> Markup {
+pub(crate) fn document(request: &PageRequest, page: &ConsolePage, has_stream: bool) -> Html {
     let path = request.uri.path().trim_end_matches('/');
     html! {
         (DOCTYPE)
@@ -127,7 +127,7 @@ pub(crate) fn document(request: &PageRequest, page: &ConsolePage, has_stream: bo
 }
 
 /// Renders the part of a page that events replace.
-pub(crate) fn content(page: &ConsolePage) -> Markup {
+pub(crate) fn content(page: &ConsolePage) -> Html {
     html! {
         div.heading {
             div {
@@ -152,7 +152,7 @@ pub(crate) fn content(page: &ConsolePage) -> Markup {
 }
 
 /// Renders a document without content, whose script requests the same URL with the CSRF token.
-pub(crate) fn loader() -> Markup {
+pub(crate) fn loader() -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -163,7 +163,7 @@ pub(crate) fn loader() -> Markup {
 }
 
 /// Renders a document whose script stores the CSRF token of a new session and then opens `next`.
-pub(crate) fn logged_in(csrf: &str, next: &str) -> Markup {
+pub(crate) fn logged_in(csrf: &str, next: &str) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -179,7 +179,7 @@ pub(crate) fn login(
     error: Option<&str>,
     retry: bool,
     providers: &[LoginProvider],
-) -> Markup {
+) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {

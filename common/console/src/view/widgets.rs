@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::status::{ReportedProblem, ReportedZone, ServedState};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
@@ -36,7 +36,7 @@ impl Tone {
         }
     }
 
-    pub(crate) fn symbol(self) -> Markup {
+    pub(crate) fn symbol(self) -> Html {
         icon(match self {
             Self::Good => "M4.5 10.5l3.5 3.5 7.5-8",
             Self::Neutral => "M10 3a7 7 0 100 14 7 7 0 000-14zM10 9.5v4M10 6.5v.1",
@@ -48,36 +48,36 @@ impl Tone {
 }
 
 /// Renders a decorative icon from a path in a square of 20 units.
-pub(crate) fn icon(shape: &str) -> Markup {
+pub(crate) fn icon(shape: &str) -> Html {
     html! { svg.icon viewBox="0 0 20 20" width="16" height="16" aria-hidden="true" { path d=(shape) {} } }
 }
 
-pub(crate) fn badge((tone, label): StateLabel) -> Markup {
+pub(crate) fn badge((tone, label): StateLabel) -> Html {
     html! { span class={ "badge " (tone.class()) } { (tone.symbol()) (label) } }
 }
 
 /// Renders the state of a resource. `data-state` has its name in the REST API.
-pub(crate) fn state_badge(state: ServedState) -> Markup {
+pub(crate) fn state_badge(state: ServedState) -> Html {
     let (tone, label) = fleet::state_label(state);
     html! { span class={ "badge " (tone.class()) } data-state=(state.as_str()) { (tone.symbol()) (label) } }
 }
 
-pub(crate) fn callout(tone: Tone, title: &str, content: &Markup) -> Markup {
+pub(crate) fn callout(tone: Tone, title: &str, content: &Html) -> Html {
     html! { div class={ "callout " (tone.class()) } { (tone.symbol()) div { strong { (title) } (content) } } }
 }
 
 /// Renders a titled section. `aside` is at the other end of the title's line.
-pub(crate) fn card(title: &str, aside: &Markup, content: &Markup) -> Markup {
+pub(crate) fn card(title: &str, aside: &Html, content: &Html) -> Html {
     html! { section.card { header { h2 { (title) } (aside) } (content) } }
 }
 
 /// Renders an empty state, which says what to do next.
-pub(crate) fn empty(title: &str, advice: &str) -> Markup {
+pub(crate) fn empty(title: &str, advice: &str) -> Html {
     html! { div.empty { strong { (title) } p { (with_code(advice)) } } }
 }
 
 /// Renders a message in which backticks enclose code.
-pub(crate) fn with_code(text: &str) -> Markup {
+pub(crate) fn with_code(text: &str) -> Html {
     html! {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (part) }
@@ -86,13 +86,13 @@ pub(crate) fn with_code(text: &str) -> Markup {
 }
 
 /// Renders a time. The script replaces the text with the distance from now.
-pub(crate) fn time(at: Timestamp) -> Markup {
+pub(crate) fn time(at: Timestamp) -> Html {
     let text = at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string();
     html! { time datetime=(format!("{at:.0}")) title=(text) { (text) } }
 }
 
 /// Says how old the data of a zone that does not report is.
-pub(crate) fn data_age(zone: &ReportedZone) -> Markup {
+pub(crate) fn data_age(zone: &ReportedZone) -> Html {
     html! {
         @match fleet::from_unix_ms(zone.disconnected_at_unix_ms) {
             _ if zone.connected == Some(true) => "Kuma zones do not report",
@@ -103,7 +103,7 @@ pub(crate) fn data_age(zone: &ReportedZone) -> Markup {
 }
 
 /// Names the version that a gateway's proxy serves, given the rollout of which it is a canary.
-pub(crate) fn version(rollout: Option<&str>) -> Markup {
+pub(crate) fn version(rollout: Option<&str>) -> Html {
     html! {
         @match rollout {
             Some(name) => a.chip href=(links::rollout(name)) { "candidate of " (name) },
@@ -126,7 +126,7 @@ pub(crate) fn shorten(text: &str, limit: usize) -> String {
 }
 
 /// Renders links to the neighboring pages of a list whose offset is the parameter `name`.
-pub(crate) fn pager(request: &PageRequest, name: &str, size: usize, total: usize) -> Markup {
+pub(crate) fn pager(request: &PageRequest, name: &str, size: usize, total: usize) -> Html {
     let offset = request.number(name);
     let url = |offset: usize| request.url_with(name, &offset.to_string());
     html! {
@@ -146,7 +146,7 @@ pub(crate) fn paged<'a, T>(
     name: &str,
     size: usize,
     items: &'a [T],
-) -> (&'a [T], Markup) {
+) -> (&'a [T], Html) {
     let rest = items.get(request.number(name)..).unwrap_or_default();
     (
         &rest[..size.min(rest.len())],
@@ -155,7 +155,7 @@ pub(crate) fn paged<'a, T>(
 }
 
 /// Renders a form that sets the parameter `q` and keeps the parameters `kept`.
-pub(crate) fn search(request: &PageRequest, label: &str, kept: &[&str]) -> Markup {
+pub(crate) fn search(request: &PageRequest, label: &str, kept: &[&str]) -> Html {
     html! {
         form.search role="search" {
             @for name in kept {
@@ -168,7 +168,7 @@ pub(crate) fn search(request: &PageRequest, label: &str, kept: &[&str]) -> Marku
 }
 
 /// Renders links that set the parameter `name` to one of the values. The first value is empty.
-pub(crate) fn tabs(request: &PageRequest, name: &str, options: &[(&str, &str)]) -> Markup {
+pub(crate) fn tabs(request: &PageRequest, name: &str, options: &[(&str, &str)]) -> Html {
     let current = request.parameter(name);
     html! {
         div.tabs {
@@ -180,7 +180,7 @@ pub(crate) fn tabs(request: &PageRequest, name: &str, options: &[(&str, &str)]) 
 }
 
 /// Renders problems with their causes, or nothing if there are none.
-pub(crate) fn problems(request: &PageRequest, all: &[&ReportedProblem]) -> Markup {
+pub(crate) fn problems(request: &PageRequest, all: &[&ReportedProblem]) -> Html {
     // Each distinct problem, and the number of further zones that have it.
     let mut distinct: Vec<(&ReportedProblem, usize)> = Vec::new();
     let mut positions = BTreeMap::new();

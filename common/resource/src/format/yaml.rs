@@ -127,7 +127,8 @@ fn parser_options(text: &str) -> Options {
         emit_comments: false,
         null_as_string: true,
         leading_zero_numbers_as_strings: true,
-        underscored_numbers_as_strings: true,
+        allow_numeric_underscores: false,
+        lowercase_radix_prefixes_only: true,
     }
 }
 

@@ -118,13 +118,14 @@ async fn plaintext_port_serves_http1_and_http2() {
 
 /// Returns a server TLS configuration and its certificate.
 pub(super) fn server_tls_config() -> (rustls::ServerConfig, CertificateDer<'static>) {
-    let _ = rustls::crypto::ring::default_provider().install_default();
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(["localhost".to_owned()])
         .unwrap()
         .self_signed(&key)
         .unwrap();
-    let mut config = rustls::ServerConfig::builder()
+    let mut config = rustls::ServerConfig::builder_with_provider(torii_testing::tls_provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_no_client_auth()
         .with_single_cert(
             vec![certificate.der().clone()],
@@ -138,7 +139,9 @@ pub(super) fn server_tls_config() -> (rustls::ServerConfig, CertificateDer<'stat
 fn client_tls_config(certificate: &CertificateDer<'static>) -> rustls::ClientConfig {
     let mut roots = RootCertStore::empty();
     roots.add(certificate.clone()).unwrap();
-    rustls::ClientConfig::builder()
+    rustls::ClientConfig::builder_with_provider(torii_testing::tls_provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth()
 }

@@ -3,8 +3,10 @@
 //! postcard is positional, so any change to an encoded type is a new format and needs a new
 //! [`ClusterVersion`](crate::ClusterVersion). A test compares the types with `formats/`.
 
+use std::convert::Infallible;
 use std::io;
 
+use postcard::SerializerError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -21,7 +23,7 @@ pub(crate) enum CodecError {
     #[error("empty input")]
     Empty,
     #[error("failed to encode: {0}")]
-    Encode(postcard::Error),
+    Encode(SerializerError<Infallible, Infallible>),
     #[error("format version {0} is from a development build; this build reads version {VERSION}")]
     Obsolete(u8),
     /// The log, snapshots and peer messages are verified by a checksum or by TLS before they are
@@ -56,7 +58,8 @@ impl From<CodecError> for io::Error {
 pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     let mut bytes = Vec::with_capacity(INITIAL_BUFFER_BYTES);
     bytes.push(VERSION);
-    postcard::to_extend(value, bytes).map_err(CodecError::Encode)
+    postcard::to_extend(value, &mut bytes).map_err(CodecError::Encode)?;
+    Ok(bytes)
 }
 
 /// Decodes the output of [`encode`].

@@ -13,7 +13,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use chacha20poly1305::aead::{Aead as _, AeadInPlace as _, Payload};
+use chacha20poly1305::aead::{Aead as _, AeadInOut as _, Payload};
 use chacha20poly1305::{KeyInit as _, XChaCha20Poly1305, XNonce};
 
 use crate::disk::fs::{parent_dir, sync_directory};
@@ -268,7 +268,7 @@ impl StoreKeys {
             let encrypted = &mut ciphertext[8 + NONCE_BYTES..];
             let tag = key
                 .cipher
-                .encrypt_in_place_detached(&nonce, context, encrypted);
+                .encrypt_inout_detached(&nonce, context, encrypted.into());
             ciphertext.extend_from_slice(&tag.map_err(|_| StoreKeyError::Encrypt)?);
             Ok(ciphertext)
         })

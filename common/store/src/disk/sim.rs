@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rand08::Rng;
-use rand08::rngs::SmallRng;
+use rand::RngExt;
+use rand::rngs::SmallRng;
 
 use crate::disk::frame::{Scan, decode_record, encode_record, invalid_data};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
@@ -118,15 +118,15 @@ impl SimLog {
         let state = &mut *guard;
         let mut random = lock(&self.random);
         let pending = std::mem::take(&mut state.pending);
-        let survived = random.gen_range(0..=pending.len());
+        let survived = random.random_range(0..=pending.len());
         for change in pending.iter().take(survived) {
             state.durable.apply(change);
         }
         if let Some(DiskWrite::Append { index, record }) = pending.get(survived)
-            && random.gen_bool(0.5)
+            && random.random_bool(0.5)
         {
             let mut torn = encode_record(*index, record);
-            let length = random.gen_range(0..torn.len());
+            let length = random.random_range(0..torn.len());
             torn.truncate(length);
             state.durable.records.insert(*index, torn);
         }
@@ -146,11 +146,11 @@ impl SimLog {
         if count == 0 {
             return false;
         }
-        let chosen = random.gen_range(0..count);
+        let chosen = random.random_range(0..count);
         if let Some(record) = state.durable.records.values_mut().nth(chosen) {
-            let offset = random.gen_range(0..record.len());
+            let offset = random.random_range(0..record.len());
             if let Some(byte) = record.get_mut(offset) {
-                *byte ^= 1 << random.gen_range(0..8);
+                *byte ^= 1 << random.random_range(0..8);
             }
         }
         state.visible = state.durable.clone();
@@ -260,7 +260,7 @@ impl Disk for Handle {
             // As on Linux, some writes are durable, the rest are lost, and a second sync would not
             // report the loss.
             let pending = std::mem::take(&mut state.pending);
-            let survived = lock(&self.disk.random).gen_range(0..=pending.len());
+            let survived = lock(&self.disk.random).random_range(0..=pending.len());
             for change in pending.iter().take(survived) {
                 state.durable.apply(change);
             }
@@ -288,7 +288,7 @@ impl Disk for Handle {
             return max_latency;
         }
         let max_micros = u64::try_from(max_latency.as_micros()).unwrap_or(u64::MAX);
-        Duration::from_micros(lock(&self.disk.random).gen_range(0..=max_micros))
+        Duration::from_micros(lock(&self.disk.random).random_range(0..=max_micros))
     }
 }
 

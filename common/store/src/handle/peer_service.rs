@@ -87,7 +87,9 @@ impl RaftPeer for PeerService {
         let call = PeerRpc::decode(&payload).map_err(|error| match error {
             WireError::Protocol(_) => invalid_request(&error),
             // A newer node may send an RPC that this one does not know.
-            WireError::Postcard(_) => Status::unimplemented("unknown peer RPC"),
+            WireError::Empty | WireError::Decode(_) | WireError::Encode(_) => {
+                Status::unimplemented("unknown peer RPC")
+            }
         })?;
         let result = self.handle(target, call).await?;
         Ok(Response::new(pb::RaftReply { result }))

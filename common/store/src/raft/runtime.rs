@@ -4,8 +4,8 @@ use std::cell::RefCell;
 
 use openraft::impls::TokioRuntime;
 use openraft::rt::deterministic_rng::DeterministicRng;
-use rand08::RngCore as _;
-use rand08::rngs::SmallRng;
+use rand::Rng as _;
+use rand::rngs::SmallRng;
 
 /// tokio, with election timeouts that derive from the seed of [`seeded`].
 pub(crate) type Runtime = DeterministicRng<TokioRuntime>;
@@ -17,7 +17,7 @@ thread_local! {
 /// Makes this thread's random numbers deterministic.
 #[cfg(feature = "simulation")]
 pub(crate) fn seed(seed: u64) {
-    use rand08::SeedableRng as _;
+    use rand::SeedableRng as _;
     SEEDED.with_borrow_mut(|seeded| *seeded = Some(SmallRng::seed_from_u64(seed)));
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     SEEDED.with_borrow_mut(|seeded| match seeded {
         Some(seeded) => seeded.fill_bytes(&mut bytes),
-        None => rand08::thread_rng().fill_bytes(&mut bytes),
+        None => rand::rng().fill_bytes(&mut bytes),
     });
     bytes
 }

@@ -299,7 +299,7 @@ mod tests {
     use super::*;
 
     fn assert_bytes<T: Storable + PartialEq + std::fmt::Debug>(value: T, bytes: &[u8]) {
-        assert_eq!(postcard::to_stdvec(&value.to_form()).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&value.to_form()).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<Stored<T>>(bytes).unwrap().0, value);
     }
 

@@ -58,9 +58,9 @@ async fn snapshot_waits_for_disk_space_until_store_stops() {
 
     use openraft::RaftSnapshotBuilder as _;
     use openraft::storage::RaftStateMachine as _;
-    use rand08::SeedableRng as _;
+    use rand::SeedableRng as _;
 
-    let random = rand08::rngs::SmallRng::seed_from_u64(1);
+    let random = rand::rngs::SmallRng::seed_from_u64(1);
     let disk = crate::disk::fs::sim::SimDir::new(Arc::new(std::sync::Mutex::new(random)));
     let keys = StoreKeys::from_secret([7; 32]);
     let (snapshots, _) = SnapshotStore::open(Arc::new(disk.clone()), keys.clone()).unwrap();

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use rand08::SeedableRng as _;
-use rand08::rngs::SmallRng;
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
 
 use crate::disk::codec;
 use crate::disk::fs::StoreDir;

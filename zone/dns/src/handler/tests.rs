@@ -280,6 +280,7 @@ fn response_size_follows_edns_and_transport() {
     let plain = query_packet("big.mesh", TYPE::A);
     let mut extended = plain.clone();
     *extended.opt_mut() = Some(OPT {
+        flags: 0,
         opt_codes: Vec::new(),
         udp_packet_size: 4096,
         version: 0,
@@ -351,7 +352,7 @@ proptest! {
     #[test]
     fn corrupted_query_never_yields_malformed_response(at in 0_usize..60, byte: u8, cut in 0_usize..60) {
         let mut query = query_packet("backend.mesh", TYPE::A);
-        *query.opt_mut() = Some(OPT { opt_codes: Vec::new(), udp_packet_size: 1232, version: 0 });
+        *query.opt_mut() = Some(OPT { opt_codes: Vec::new(), udp_packet_size: 1232, version: 0, flags: 0 });
         let mut packet = query.build_bytes_vec().unwrap();
         let at = at.min(packet.len() - 1);
         packet[at] = byte;

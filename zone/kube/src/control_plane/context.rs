@@ -143,7 +143,7 @@ mod tests {
 
     #[tokio::test]
     async fn rejected_token_is_reissued_through_admin_socket() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        torii_auth::tls::install_provider();
         let handler = |headers: HeaderMap| async move {
             if headers["authorization"] == "Bearer second" {
                 return Json(Status {

@@ -57,7 +57,10 @@ impl SlimPod {
         if self.token_secret_name().is_none() || self.is_terminating() || self.has_terminated() {
             return false;
         }
-        let created = self.creation_timestamp().map(|time| time.0);
+        // k8s-openapi uses an older version of jiff. Kubernetes stores whole seconds.
+        let created = self
+            .creation_timestamp()
+            .and_then(|time| Timestamp::from_second(time.0.as_second()).ok());
         let has_started = !self.status.pod_ip.is_empty();
         // A token older than the pod was for an earlier pod with the same name, as in a
         // StatefulSet. That pod's deletion may have been missed.

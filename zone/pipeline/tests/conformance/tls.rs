@@ -4,7 +4,6 @@ use std::net::{IpAddr, TcpStream};
 use std::sync::{Arc, LazyLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{
     ClientConfig, ClientConnection, DigitallySignedStruct, Error, SignatureScheme, StreamOwned,
@@ -19,7 +18,7 @@ pub(crate) static PEM: LazyLock<String> = LazyLock::new(|| {
 });
 
 static CLIENT: LazyLock<Arc<ClientConfig>> = LazyLock::new(|| {
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(torii_auth::tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .dangerous()
@@ -77,7 +76,7 @@ impl ServerCertVerifier for AcceptAnyCert {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ring::default_provider()
+        torii_auth::tls::provider()
             .signature_verification_algorithms
             .supported_schemes()
     }

@@ -1,6 +1,6 @@
 //! The plan of an edit, its verdict, and the button that applies the edit.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::plan::{PlanEffects, PlanObjection};
 
 use crate::view::widgets::{Tone, callout, card};
@@ -13,7 +13,7 @@ pub(super) fn is_breaking(effects: &PlanEffects) -> bool {
 }
 
 /// `effects` is `None` after a review without a plan.
-pub(super) fn render(effects: Option<&PlanEffects>, has_warnings: bool) -> Markup {
+pub(super) fn render(effects: Option<&PlanEffects>, has_warnings: bool) -> Html {
     let objections = effects.map(PlanEffects::objections).unwrap_or_default();
     let reasons = html! { @for objection in &objections { p { (objection.to_string()) } } };
     html! {
@@ -37,7 +37,7 @@ pub(super) fn render(effects: Option<&PlanEffects>, has_warnings: bool) -> Marku
     }
 }
 
-fn sections(effects: &PlanEffects) -> Markup {
+fn sections(effects: &PlanEffects) -> Html {
     let mut all = vec![effects.gateway_section()];
     all.extend(effects.other_sections());
     let content = html! {

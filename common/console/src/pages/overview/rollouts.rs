@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::rollout::{RolloutPhase, RolloutStatus, RolloutZoneState};
 use torii_resource::ResourceKey;
 
@@ -61,7 +61,7 @@ pub(super) fn worst_state(mut state: StateLabel, rollouts: &[&RolloutStatus]) ->
     state
 }
 
-pub(super) fn render(request: &PageRequest, rollouts: &[&RolloutStatus]) -> Markup {
+pub(super) fn render(request: &PageRequest, rollouts: &[&RolloutStatus]) -> Html {
     let (shown, pager) = paged(request, "rollouts", ROWS, rollouts);
     let table = html! {
         table.rollout { tbody {

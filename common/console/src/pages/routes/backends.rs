@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use torii_api_types::explain::{BackendTrace, EndpointTrace};
 
 use super::{
@@ -15,7 +15,7 @@ use crate::view::widgets::{Tone, badge};
 const MAX_ENDPOINTS: usize = 6;
 
 /// Renders a row for each backend and zone, failing ones first.
-pub(in crate::pages) fn backends(zones: &[&ZoneRoutes]) -> Markup {
+pub(in crate::pages) fn backends(zones: &[&ZoneRoutes]) -> Html {
     let distinct = distinct_backends(&zones[0].list).into_iter();
     let mut all: Vec<_> = distinct
         .map(|backend| in_each_zone(zones, backend))
@@ -64,7 +64,7 @@ fn senders<'a>(
 }
 
 /// Renders the endpoints of a backend by zone, failing ones first.
-pub(in crate::pages) fn endpoints(backend: &BackendTrace) -> Markup {
+pub(in crate::pages) fn endpoints(backend: &BackendTrace) -> Html {
     let mut zones: BTreeMap<&str, Vec<&EndpointTrace>> = BTreeMap::new();
     for endpoint in &backend.addresses {
         zones.entry(&endpoint.zone).or_default().push(endpoint);

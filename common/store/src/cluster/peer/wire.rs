@@ -5,6 +5,9 @@
 //! bytes after a message, so new fields go at the end of a request or response, where a newer node
 //! reads them with [`decode_prefix`] if they are present.
 
+use std::convert::Infallible;
+
+use postcard::{DeserializerError, SerializerError, UnexpectedEnd};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -19,8 +22,12 @@ pub(crate) enum WireError {
         "the message uses peer protocol {0}, but this node uses {PROTOCOL}: stop all global nodes and start them with the same version of Torii"
     )]
     Protocol(u8),
+    #[error("the message is empty")]
+    Empty,
     #[error("invalid message: {0}")]
-    Postcard(#[from] postcard::Error),
+    Decode(#[from] DeserializerError<UnexpectedEnd, Infallible>),
+    #[error("failed to encode the message: {0}")]
+    Encode(#[from] SerializerError<Infallible, Infallible>),
 }
 
 /// Encodes a message.
@@ -31,7 +38,8 @@ pub(crate) enum WireError {
 pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, WireError> {
     let mut bytes = Vec::with_capacity(2048);
     bytes.push(PROTOCOL);
-    Ok(postcard::to_extend(value, bytes)?)
+    postcard::to_extend(value, &mut bytes)?;
+    Ok(bytes)
 }
 
 /// Decodes a message and ignores any fields that a newer node has appended.
@@ -48,7 +56,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> 
 /// Returns an error if `bytes` does not start with a message of this protocol version.
 pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), WireError> {
     match bytes.split_first() {
-        None => Err(postcard::Error::DeserializeUnexpectedEnd.into()),
+        None => Err(WireError::Empty),
         Some((&PROTOCOL, contents)) => Ok(postcard::take_from_bytes(contents)?),
         Some((&protocol, _)) => Err(WireError::Protocol(protocol)),
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{self, SeekFrom};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rand08::Rng;
-use rand08::rngs::SmallRng;
+use rand::RngExt;
+use rand::rngs::SmallRng;
 
 use crate::disk::fs::{File, StoreDir};
 
@@ -82,14 +82,14 @@ impl SimDir {
         let state = &mut *guard;
         let mut random = lock(&self.random);
         let pending = std::mem::take(&mut state.pending);
-        let survived = random.gen_range(0..=pending.len());
+        let survived = random.random_range(0..=pending.len());
         for change in pending.iter().take(survived) {
             apply(&mut state.durable, change);
         }
         state.visible = state.durable.clone();
         for inode in state.inodes.values_mut() {
-            if inode.visible != inode.durable && random.gen_bool(0.5) {
-                let length = random.gen_range(0..=inode.visible.len());
+            if inode.visible != inode.durable && random.random_bool(0.5) {
+                let length = random.random_range(0..=inode.visible.len());
                 inode.visible.truncate(length);
                 inode.durable = inode.visible.clone();
             } else {

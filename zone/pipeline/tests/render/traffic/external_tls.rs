@@ -37,7 +37,7 @@ fn statuses(name: &str, is_trusted: bool, labels: &str) -> [u16; 2] {
         Network::new().issue(names)
     };
     let key = PrivatePkcs8KeyDer::from(key.serialize_der());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = torii_auth::tls::provider();
     let config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()

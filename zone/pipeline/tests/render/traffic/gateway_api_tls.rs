@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rcgen::{Certificate, KeyPair, SanType};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{
@@ -49,7 +48,7 @@ fn roots(network: &Network) -> Arc<RootCertStore> {
 
 /// Starts an HTTPS application.
 fn https_app(network: &Network, port: u16, requires_certificate: bool) -> App {
-    let provider = Arc::new(default_provider());
+    let provider = torii_auth::tls::provider();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots(network), provider.clone());
     let verifier = if requires_certificate {
         verifier.build().unwrap()
@@ -75,7 +74,7 @@ pub(super) fn connect(
     host: &str,
     client: Option<&Identity>,
 ) -> StreamOwned<ClientConnection, TcpStream> {
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ClientConfig::builder_with_provider(torii_auth::tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots(network));

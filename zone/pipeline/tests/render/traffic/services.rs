@@ -100,7 +100,7 @@ fn external_server_is_verified_as_configured() {
         (7001, Network::new().issue(names())),
     ] {
         let key = PrivatePkcs8KeyDer::from(key.serialize_der());
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = torii_auth::tls::provider();
         let config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
