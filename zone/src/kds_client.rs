@@ -22,7 +22,6 @@ mod traffic_stream;
 mod zone_to_global;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -384,7 +383,7 @@ impl KdsClient {
 
 /// Reopens a stream with backoff, forever. Secondary streams fail independently of the
 /// global-to-zone stream (kds §10.2 P11).
-async fn retry<F: Future<Output = String>>(mut stream: impl FnMut() -> F) -> Infallible {
+async fn retry<F: Future<Output = String>>(mut stream: impl FnMut() -> F) -> ! {
     let mut backoff = Backoff::new(RECONNECT_BACKOFF.0, RECONNECT_BACKOFF.1);
     loop {
         let started = Instant::now();

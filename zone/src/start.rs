@@ -11,7 +11,6 @@ mod stream_gates;
 mod tests;
 mod token_file;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -482,7 +481,7 @@ async fn run_reconciler(store: Store, reconciler: impl Reconciler, status: Recon
 }
 
 /// Keeps the gauges of this role from outlasting it.
-async fn reset_metrics(evaluator: StatusEvaluator, shutdown: Shutdown) -> Result<(), Infallible> {
+async fn reset_metrics(evaluator: StatusEvaluator, shutdown: Shutdown) -> Result<(), !> {
     shutdown.stopping().await;
     evaluator.reset_metrics();
     Ok(())

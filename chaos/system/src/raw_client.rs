@@ -2,7 +2,6 @@
 //!
 //! It is independent of any particular API.
 
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
@@ -28,7 +27,7 @@ use torii_auth::tls::{TlsIdentity, certificates_from_pem, client_config};
 /// stream.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub type Body = UnsyncBoxBody<Bytes, Infallible>;
+pub type Body = UnsyncBoxBody<Bytes, !>;
 
 /// Returns a complete body.
 pub fn full_body(bytes: impl Into<Bytes>) -> Body {

@@ -13,7 +13,6 @@ mod processes;
 mod site;
 mod writer;
 
-use std::convert::Infallible;
 use std::io::IsTerminal as _;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
@@ -323,16 +322,12 @@ impl Service {
         })
     }
 
-    async fn supervise(&self, server: &Server) -> Result<Infallible, Failure> {
+    async fn supervise(&self, server: &Server) -> Result<!, Failure> {
         keep_running(server, self.is_new, self.terminal).await
     }
 
     /// Runs the zone and its proxies. After the first start, none of them waits for the global.
-    async fn run_zone(
-        &self,
-        zone: &Server,
-        proxies: &mut Proxies<'_>,
-    ) -> Result<Infallible, Failure> {
+    async fn run_zone(&self, zone: &Server, proxies: &mut Proxies<'_>) -> Result<!, Failure> {
         let serve = async {
             proxies.start_saved()?;
             let admin = self.processes.zone_admin().await?;
@@ -351,7 +346,7 @@ impl Service {
     }
 
     /// Does what needs the global control plane: issues the zone's token, and applies the resources.
-    async fn manage(&self, zone: &str, source: Option<&Source>) -> Result<Infallible, Failure> {
+    async fn manage(&self, zone: &str, source: Option<&Source>) -> Result<!, Failure> {
         let admin = self.processes.global_admin().await?;
         // The gateways must keep running if the token cannot be renewed.
         let client = loop {

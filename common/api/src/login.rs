@@ -63,7 +63,7 @@ impl OidcProviders {
         tasks.spawn("OIDC discovery", TaskRule::OPTIONAL, async move {
             // The provider logs its failure, and the next login tries again.
             futures::future::join_all(providers.0.iter().map(Provider::metadata)).await;
-            Ok::<_, std::convert::Infallible>(())
+            Ok::<_, !>(())
         });
     }
 }

@@ -3,7 +3,6 @@
 //! The stream has the events `page` (the new content), `alive` (the content is still current) and
 //! `ended` (the session is over).
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -100,7 +99,7 @@ async fn open_stream(mut user: PageRequest, mut request: Request, next: Next) ->
             let _ = timeout(REFRESH_INTERVAL, events.send(signal("ended"))).await;
         }
     });
-    Sse::new(ReceiverStream::new(receiver).map(Ok::<_, Infallible>)).into_response()
+    Sse::new(ReceiverStream::new(receiver).map(Ok::<_, !>)).into_response()
 }
 
 /// Renders the page after each change and sends it if it differs. Returns when the client is gone.

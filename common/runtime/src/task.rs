@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -152,7 +151,7 @@ impl Tasks {
     {
         let infallible = async move {
             future.await;
-            Ok::<_, Infallible>(())
+            Ok::<_, !>(())
         };
         self.spawn(name, TaskRule::LOOP, infallible);
     }

@@ -1,6 +1,5 @@
 //! Plaintext HTTP/1.1 backends. They run until the test's runtime stops.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
@@ -65,7 +64,7 @@ pub async fn serve_http<F: Future<Output = Response<String>> + Send + 'static>(
     let bound = listener.local_addr().unwrap();
     let service = service_fn(move |request| {
         let response = respond(request);
-        async move { Ok::<_, Infallible>(response.await) }
+        async move { Ok::<_, !>(response.await) }
     });
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {

@@ -1,7 +1,6 @@
 //! A stub HTTP server with scripted replies, for tests.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
@@ -160,7 +159,7 @@ impl StubServer {
             StubReply::Respond(status, body) => {
                 let mut response = Response::new(Full::new(Bytes::from(body)));
                 *response.status_mut() = StatusCode::from_u16(status).unwrap();
-                Ok::<_, Infallible>(response).map_err(|error| match error {})
+                Ok::<_, !>(response).map_err(|error| match error {})
             }
         }
     }

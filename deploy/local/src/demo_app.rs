@@ -1,6 +1,5 @@
 //! HTTP server that returns a fixed message: the backend for the demo, tests and benchmarks.
 
-use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -23,7 +22,7 @@ pub struct Responder {
 }
 
 /// Serves HTTP/1.1 and HTTP/2 on `listener` until the future is dropped.
-pub async fn serve(listener: TcpListener, responder: Responder) -> Infallible {
+pub async fn serve(listener: TcpListener, responder: Responder) -> ! {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
@@ -44,7 +43,7 @@ async fn serve_connection(stream: TcpStream, responder: Responder) {
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request| {
         let response = responder.respond(&request);
-        async move { Ok::<_, Infallible>(response) }
+        async move { Ok::<_, !>(response) }
     });
     // Client disconnects are expected.
     let _ = auto::Builder::new(TokioExecutor::new())

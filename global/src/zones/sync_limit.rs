@@ -3,7 +3,6 @@
 //! An initial sync needs far more memory, CPU time and bandwidth than a change. Without a limit,
 //! zones that all reconnect at once would delay changes to the zones that are up to date.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
@@ -84,7 +83,7 @@ impl<'a> SyncSlot<'a> {
     }
 
     /// Releases the slot once it has been held for too long. Must run alongside the stream.
-    pub(super) async fn expire(&self, zone: &str) -> Infallible {
+    pub(super) async fn expire(&self, zone: &str) -> ! {
         let mut held = self.held.subscribe();
         // Neither wait can fail, because `self` holds the sender.
         let _ = held.wait_for(Option::is_some).await;

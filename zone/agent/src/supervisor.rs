@@ -1,6 +1,5 @@
 //! Runs Envoy, drains it on a command and exits with its exit code.
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, ExitStatus};
@@ -52,7 +51,7 @@ pub(crate) async fn supervise(
     command: Command,
     shutdown: &ShutdownPlan,
     commands: &mut mpsc::Receiver<worker::Command>,
-    serving: impl Future<Output = Infallible>,
+    serving: impl Future<Output = !>,
     on_hand_over: impl FnOnce(),
 ) -> Result<(u8, bool), DataplaneError> {
     let mut envoy = Child::spawn(command).await.map_err(DataplaneError::Run)?;

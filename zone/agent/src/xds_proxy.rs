@@ -15,7 +15,6 @@ mod replacement;
 mod saved_config;
 pub(crate) mod token_renewal;
 
-use std::convert::Infallible;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -267,7 +266,7 @@ async fn accept(listener: UnixListener, forwarder: Arc<StreamForwarder>) {
 async fn serve(stream: UnixStream, forwarder: Arc<StreamForwarder>) {
     let forward = service_fn(|request| {
         let forwarder = forwarder.clone();
-        async move { Ok::<_, Infallible>(forwarder.forward(request).await) }
+        async move { Ok::<_, !>(forwarder.forward(request).await) }
     });
     let connection = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())

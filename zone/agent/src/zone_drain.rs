@@ -3,7 +3,6 @@
 //! The zone puts the time of that step into the gateway's runtime layer. It is therefore part of the saved
 //! configuration, and needs no control plane once the drain has begun.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -64,7 +63,7 @@ impl ClosingConnections {
         &self,
         mut closes_at: watch::Receiver<Option<Timestamp>>,
         admin: &EnvoyAdmin,
-    ) -> Infallible {
+    ) -> ! {
         let _clear = ClearOnDrop(&self.0);
         let mut is_closing = false;
         loop {

@@ -1,7 +1,6 @@
 //! Leader election with a Kubernetes Lease. The holder stops its work before another replica can
 //! acquire the Lease.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -202,7 +201,7 @@ impl LeaderElector {
 
     /// Keeps the Lease for a while if this replica holds it, and then polls it to track how long it has been
     /// unchanged. Never returns.
-    pub(crate) async fn watch(&mut self) -> Infallible {
+    pub(crate) async fn watch(&mut self) -> ! {
         let _ = tokio::time::timeout(MAX_START_TIME, self.hold()).await;
         loop {
             // Errors are logged when this replica tries to acquire the Lease.

@@ -4,7 +4,6 @@
 mod catch_up;
 mod leader;
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -161,7 +160,7 @@ impl Replica {
         elector: &mut LeaderElector,
         blocker: &Blocker,
         replica_tasks: &mut JoinSet<()>,
-    ) -> Infallible {
+    ) -> ! {
         self.set_duty(Duty::Starting);
         let Some(standby) = &self.standby else {
             self.serve_active(elector, blocker, replica_tasks).await;

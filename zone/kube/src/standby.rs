@@ -10,7 +10,6 @@ mod peers;
 mod state_file;
 mod while_active;
 
-use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
@@ -229,7 +228,7 @@ impl Standby {
     }
 
     /// Deletes this pod, whose data is out of date, and waits to be stopped.
-    pub(crate) async fn replace_pod(&self, blocker: &Blocker) -> Infallible {
+    pub(crate) async fn replace_pod(&self, blocker: &Blocker) -> ! {
         blocker.block("another replica has taken over; this pod is being replaced");
         let mut backoff = Backoff::new(POLL_INTERVAL, Duration::from_secs(10));
         while let Err(error) = self.peers.delete_own_pod().await {

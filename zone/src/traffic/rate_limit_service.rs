@@ -1,7 +1,6 @@
 //! The gRPC service on which the agents of gateways ask whether requests are within their rate limits.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use prost::Message as _;
@@ -87,7 +86,7 @@ impl ProxyRateLimitService {
         &self,
         id: &ProxyId,
         gateway: &watch::Sender<Option<CountedGateway>>,
-    ) -> Infallible {
+    ) -> ! {
         let engine = &self.admission.engine;
         let mut progress = engine.progress();
         while progress.changed().await.is_ok() {

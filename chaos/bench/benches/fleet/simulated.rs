@@ -2,7 +2,6 @@
 //! each checkpoint, but it counts the resources instead of storing them.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex};
@@ -182,7 +181,7 @@ async fn run(
     config: &SimulatedConfig,
     storage: &Storage,
     confirmed: &watch::Sender<Confirmed>,
-) -> Fallible<Infallible> {
+) -> Fallible<!> {
     let channel = Endpoint::from_shared(format!("https://{}:{}", config.global, kuma::PORT))?
         .tls_config(ClientTlsConfig::new().ca_certificate(config.global_ca.clone()))?
         .local_address(Some(config.address.into()))
@@ -229,7 +228,7 @@ async fn download(
     mut stream: GrpcStream,
     reports: &mpsc::UnboundedSender<Bytes>,
     confirmed: &watch::Sender<Confirmed>,
-) -> Fallible<Infallible> {
+) -> Fallible<!> {
     let node = NodeInfo {
         id: config.name.clone(),
         instance: config.name.clone(),
@@ -312,7 +311,7 @@ async fn download(
 }
 
 /// Responds to each subscription as a zone without proxies does.
-async fn upload(mut stream: GrpcStream) -> Fallible<Infallible> {
+async fn upload(mut stream: GrpcStream) -> Fallible<!> {
     loop {
         let request: DeltaDiscoveryRequest = stream.receive().await?;
         if request.response_nonce.is_empty() {
@@ -337,8 +336,8 @@ struct GrpcStream {
 impl GrpcStream {
     async fn open(channel: Channel, path: &str, headers: MetadataMap) -> Result<Self, Status> {
         let (outgoing, chunks) = mpsc::unbounded_channel();
-        let frames = UnboundedReceiverStream::new(chunks)
-            .map(|chunk| Ok::<_, Infallible>(Frame::data(chunk)));
+        let frames =
+            UnboundedReceiverStream::new(chunks).map(|chunk| Ok::<_, !>(Frame::data(chunk)));
         let mut request = http::Request::post(path)
             .header("content-type", "application/grpc")
             .header("te", "trailers")

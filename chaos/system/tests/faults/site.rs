@@ -86,7 +86,7 @@ pub(crate) struct TwoZoneSite {
     agents: BTreeMap<SiteProcess, Server>,
     pub(crate) deployment: LocalDeployment,
     pub(crate) links: Links,
-    _backends: JoinSet<std::convert::Infallible>,
+    _backends: JoinSet<!>,
 }
 
 impl TwoZoneSite {

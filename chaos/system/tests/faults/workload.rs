@@ -6,7 +6,6 @@ mod oracle;
 mod register;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -32,7 +31,7 @@ pub(crate) struct SiteWorkload {
     /// One Dataplane per zone, at its zone.
     dataplanes: Vec<Register>,
     observations: Arc<Observations>,
-    _probers: JoinSet<Infallible>,
+    _probers: JoinSet<!>,
 }
 
 struct Observations {
@@ -110,7 +109,7 @@ impl SiteWorkload {
 
     /// Writes to the global control plane every `interval`, and half as often to each zone, until
     /// it is dropped.
-    pub(crate) async fn write(&self, interval: Duration) -> Infallible {
+    pub(crate) async fn write(&self, interval: Duration) -> ! {
         let zones = self
             .dataplanes
             .iter()
@@ -190,7 +189,7 @@ impl Observations {
         });
     }
 
-    async fn probe(self: Arc<Self>, probe: Probe, url: String, interval: Duration) -> Infallible {
+    async fn probe(self: Arc<Self>, probe: Probe, url: String, interval: Duration) -> ! {
         let client = torii_client::direct_client("").unwrap();
         let client = client.timeout(DEADLINE).build().unwrap();
         loop {

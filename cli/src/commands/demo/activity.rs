@@ -1,6 +1,5 @@
 //! What the demo does while it runs: it sends a little traffic, and restarts killed processes.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::future::{join_all, select_all};
@@ -26,7 +25,7 @@ const PATHS: [&str; 7] = [
 ];
 
 /// Sends 3 to 9 requests per second to each gateway: for the shop, or else for the guides' one route.
-pub(super) async fn send_traffic(deployment: &LocalDeployment, shop: Option<&Shop>) -> Infallible {
+pub(super) async fn send_traffic(deployment: &LocalDeployment, shop: Option<&Shop>) -> ! {
     let paths: &[&str] = if shop.is_some() { &PATHS } else { &["/"] };
     let started = Instant::now();
     let send = async |zone: &LocalZone| {

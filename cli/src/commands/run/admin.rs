@@ -3,7 +3,6 @@
 //! It runs for years, during which the CA and the signing keys can be rotated, and its token can
 //! expire. So it keeps no client, and gets a new token from the admin socket when it needs one.
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -67,7 +66,7 @@ impl LocalAdmin {
     }
 
     /// Renews the token for the user's commands, even if `torii run` has nothing to do.
-    pub(super) async fn renew_periodically(&self, terminal: Terminal) -> Infallible {
+    pub(super) async fn renew_periodically(&self, terminal: Terminal) -> ! {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             if let Err(failure) = self.client().await {

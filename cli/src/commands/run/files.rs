@@ -1,7 +1,6 @@
 //! Applies the resources of `torii run`, and again whenever one of their files is saved.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -129,7 +128,7 @@ impl Source {
         admin: &LocalAdmin,
         processes: &Processes,
         terminal: Terminal,
-    ) -> Result<Infallible, Failure> {
+    ) -> Result<!, Failure> {
         let mut events = Inotify::init()
             .and_then(|inotify| inotify.into_event_stream(vec![0; 4096]))
             .map_err(|error| watch_failure(&error))?;
@@ -159,7 +158,7 @@ impl Source {
                     }
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
-                std::future::pending::<Infallible>().await
+                std::future::pending::<!>().await
             };
             let changed = async {
                 while self.watch(&events, terminal) == content {

@@ -1,7 +1,6 @@
 //! Runs one proxy for each gateway of the host's zone.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::fs;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -291,7 +290,7 @@ impl<'a> Proxies<'a> {
     }
 
     /// Starts and stops proxies as the zone's gateways change.
-    pub(super) async fn follow(&mut self, zone: &LocalAdmin) -> Infallible {
+    pub(super) async fn follow(&mut self, zone: &LocalAdmin) -> ! {
         let mut backoff = Backoff::new(RESTART_DELAY.0, RESTART_DELAY.1);
         loop {
             let started = std::time::Instant::now();

@@ -1,6 +1,5 @@
 //! The command lines of a host's processes, and the clients of its control planes.
 
-use std::convert::Infallible;
 use std::net::{
     IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _, UdpSocket,
 };
@@ -319,7 +318,7 @@ pub(super) async fn keep_running(
     server: &Server,
     mut is_new: bool,
     terminal: Terminal,
-) -> Result<Infallible, Failure> {
+) -> Result<!, Failure> {
     let mut backoff = Backoff::new(RESTART_DELAY.0, RESTART_DELAY.1);
     loop {
         let started = Instant::now();

@@ -1,6 +1,5 @@
 //! Backend services for the client tests.
 
-use std::convert::Infallible;
 use std::future::Ready;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -39,7 +38,7 @@ static LARGE_BODY: [u8; 20_000_000] = [0; 20_000_000];
 const MYSQL_HANDSHAKE: &[u8] = b"\x09\x00\x00\x00\n8.0.36\x00";
 
 /// Response body followed by gRPC status trailers.
-type ResponseBody = WithTrailers<Full<Bytes>, Ready<Option<Result<HeaderMap, Infallible>>>>;
+type ResponseBody = WithTrailers<Full<Bytes>, Ready<Option<Result<HeaderMap, !>>>>;
 
 /// An HTTP service that responds with its name and the method, host and path that it received.
 ///

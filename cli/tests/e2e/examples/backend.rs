@@ -1,6 +1,5 @@
 //! Backend services that cannot be started with a shell command.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 
 use http::{HeaderMap, HeaderValue, Request, Response, Version};
@@ -28,7 +27,7 @@ pub(super) async fn start_grpc(address: SocketAddr) {
         response
             .headers_mut()
             .insert(http::header::CONTENT_TYPE, grpc);
-        Ok::<_, Infallible>(response)
+        Ok::<_, !>(response)
     };
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {

@@ -1,7 +1,6 @@
 //! A test backend that counts requests and selects its response by path.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -112,7 +111,7 @@ impl Backend {
         }
     }
 
-    async fn handle(self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+    async fn handle(self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, !> {
         let path = request.uri().path().to_owned();
         let mut released = self.state.released.subscribe();
         {

@@ -1,6 +1,5 @@
 //! Tests failover from nodes that accept connections and then stop responding.
 
-use std::convert::Infallible;
 use std::future::ready;
 
 use axum::Router;
@@ -189,7 +188,7 @@ async fn write_is_resent_with_same_key_but_post_is_never_resent() {
 /// Starts a node whose responses have one line and never end.
 async fn unfinished_response(line: &'static str) -> String {
     let handler = move || {
-        let line = stream::iter([Ok::<_, Infallible>(line)]);
+        let line = stream::iter([Ok::<_, !>(line)]);
         ready(Body::from_stream(line.chain(stream::pending())))
     };
     serve(

@@ -1,7 +1,5 @@
 //! Tests of task supervision rules.
 
-use std::convert::Infallible;
-
 use super::*;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,7 +29,7 @@ async fn panic_counts_as_error() {
         if should_panic() {
             panic!("index out of range");
         }
-        Ok::<(), Infallible>(())
+        Ok::<(), !>(())
     });
     let reason = tasks.shutdown().stopping().await.to_string();
     assert!(
@@ -51,7 +49,7 @@ async fn shutdown_drops_abort_task_and_waits_for_wait_task() {
     tasks.spawn(
         "endless",
         TaskRule::LOOP,
-        std::future::pending::<Result<(), Infallible>>(),
+        std::future::pending::<Result<(), !>>(),
     );
     let stopping = tasks.shutdown().token();
     tasks.spawn("orderly", TaskRule::ESSENTIAL, async move {
@@ -72,7 +70,7 @@ async fn task_that_ignores_shutdown_is_aborted_at_deadline() {
     tasks.spawn(
         "deaf",
         TaskRule::ESSENTIAL,
-        std::future::pending::<Result<(), Infallible>>(),
+        std::future::pending::<Result<(), !>>(),
     );
     tasks
         .shutdown()
@@ -87,7 +85,7 @@ async fn force_does_not_wait_for_deadline() {
     tasks.spawn(
         "deaf",
         TaskRule::ESSENTIAL,
-        std::future::pending::<Result<(), Infallible>>(),
+        std::future::pending::<Result<(), !>>(),
     );
     tasks.shutdown().force();
     assert_eq!(tasks.join(Duration::MAX).await, ["deaf"]);

@@ -1,7 +1,6 @@
 //! A Torii benchmark node, run as a separate process: a store, its peer service, and an
 //! etcd-compatible client endpoint.
 
-use std::convert::Infallible;
 use std::error::Error;
 use std::path::Path;
 
@@ -73,7 +72,7 @@ pub(crate) async fn run(args: NodeArgs<'_>) -> Result<(), Box<dyn Error>> {
 async fn handle_request(
     store: Store,
     request: http::Request<Body>,
-) -> Result<http::Response<Body>, Infallible> {
+) -> Result<http::Response<Body>, !> {
     let path = request.uri().path().to_owned();
     let response = match path.as_str() {
         api::PUT => {

@@ -3,7 +3,6 @@
 //! postcard is positional, so any change to an encoded type is a new format and needs a new
 //! [`ClusterVersion`](crate::ClusterVersion). A test compares the types with `formats/`.
 
-use std::convert::Infallible;
 use std::io;
 
 use postcard::SerializerError;
@@ -23,7 +22,7 @@ pub(crate) enum CodecError {
     #[error("empty input")]
     Empty,
     #[error("failed to encode: {0}")]
-    Encode(SerializerError<Infallible, Infallible>),
+    Encode(SerializerError<!, !>),
     #[error("format version {0} is from a development build; this build reads version {VERSION}")]
     Obsolete(u8),
     /// The log, snapshots and peer messages are verified by a checksum or by TLS before they are

@@ -3,7 +3,6 @@
 //! The calls travel in batches on one stream. From the moment that it breaks or the zone is late until
 //! the zone responds again, they fail at once, and Envoy applies the policy's `onError`.
 
-use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -193,7 +192,7 @@ impl ZoneStream {
         }
     }
 
-    async fn exchange(&mut self) -> Result<Infallible, Status> {
+    async fn exchange(&mut self) -> Result<!, Status> {
         let closed = || Status::unavailable("the stream is closed");
         let (batches, outgoing) = mpsc::channel(1);
         let first = RateLimitBatch {

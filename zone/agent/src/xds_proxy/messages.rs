@@ -1,7 +1,5 @@
 //! Splits the body of a gRPC stream into its messages, and encodes and decodes those.
 
-use std::convert::Infallible;
-
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt as _};
 use http::Response;
@@ -60,7 +58,7 @@ pub(crate) fn encode(message: &impl Message) -> Bytes {
 pub(crate) fn stream_response(
     messages: impl Stream<Item = Bytes> + Send + 'static,
 ) -> Response<Body> {
-    let frames = messages.map(|message| Ok::<_, Infallible>(Frame::data(message)));
+    let frames = messages.map(|message| Ok::<_, !>(Frame::data(message)));
     let mut response = Response::new(Body::new(StreamBody::new(frames)));
     response
         .headers_mut()

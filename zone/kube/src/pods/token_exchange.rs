@@ -102,10 +102,7 @@ impl PodTokenExchange {
         tracing::error!(%error, socket = %socket.display(), "failed to serve --kuma-token-socket");
     }
 
-    async fn accept(
-        &self,
-        listener: io::Result<UnixListener>,
-    ) -> io::Result<std::convert::Infallible> {
+    async fn accept(&self, listener: io::Result<UnixListener>) -> io::Result<!> {
         let listener = listener?;
         let mut requests = JoinSet::new();
         loop {

@@ -1,6 +1,5 @@
 //! Tests of connecting to a global control plane.
 
-use std::convert::Infallible;
 use std::future::ready;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -135,7 +134,7 @@ async fn unresponsive_address_does_not_block_other_addresses() {
     }
     let resolver = tower::service_fn(move |_: Name| {
         let addresses = [unresponsive, reachable].into_iter();
-        ready(Ok::<_, Infallible>(addresses))
+        ready(Ok::<_, !>(addresses))
     });
     let connector = super::configure_tcp(HttpConnector::new_with_resolver(resolver));
     let uri = format!("http://global.example:{}", reachable.port());

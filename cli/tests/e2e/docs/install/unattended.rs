@@ -7,7 +7,6 @@
 //! | `TORII_UNATTENDED_LIFETIMES` | 12 | Lifetimes without the global control plane. The gateway is off for a quarter of them. |
 //! | `TORII_UNATTENDED_RELOADS` | 20 | Number of reloads |
 
-use std::convert::Infallible;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -84,7 +83,7 @@ async fn request() -> io::Result<()> {
 
 impl Site {
     /// Sends requests, each on a new connection and without retries.
-    async fn send_requests(&self) -> Infallible {
+    async fn send_requests(&self) -> ! {
         loop {
             let was_down = self.traffic.lock().unwrap().is_down;
             // While a host is down, a request can take until its timeout.

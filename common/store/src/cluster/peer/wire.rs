@@ -5,8 +5,6 @@
 //! bytes after a message, so new fields go at the end of a request or response, where a newer node
 //! reads them with [`decode_prefix`] if they are present.
 
-use std::convert::Infallible;
-
 use postcard::{DeserializerError, SerializerError, UnexpectedEnd};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,9 +23,9 @@ pub(crate) enum WireError {
     #[error("the message is empty")]
     Empty,
     #[error("invalid message: {0}")]
-    Decode(#[from] DeserializerError<UnexpectedEnd, Infallible>),
+    Decode(#[from] DeserializerError<UnexpectedEnd, !>),
     #[error("failed to encode the message: {0}")]
-    Encode(#[from] SerializerError<Infallible, Infallible>),
+    Encode(#[from] SerializerError<!, !>),
 }
 
 /// Encodes a message.

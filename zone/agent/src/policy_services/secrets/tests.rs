@@ -40,13 +40,13 @@ fn service() -> SecretService {
 }
 
 struct Client {
-    requests: mpsc::Sender<Result<Frame<Bytes>, Infallible>>,
+    requests: mpsc::Sender<Result<Frame<Bytes>, !>>,
     responses: Body,
 }
 
 impl Client {
     fn open(service: &mut SecretService, port: u32, name: &str) -> Self {
-        let (requests, receiver) = mpsc::channel::<Result<Frame<Bytes>, Infallible>>(4);
+        let (requests, receiver) = mpsc::channel::<Result<Frame<Bytes>, !>>(4);
         let body = Body::new(StreamBody::new(ReceiverStream::new(receiver)));
         let request = Request::post(PATH)
             .header(PORT_METADATA, port)

@@ -1,4 +1,3 @@
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -27,13 +26,13 @@ const PATIENT: Keepalive = Keepalive {
 };
 
 /// Answers `/idle` and `/busy` like a watch without events and one with endless events.
-async fn respond(request: Request<Incoming>) -> Result<Response<axum::body::Body>, Infallible> {
+async fn respond(request: Request<Incoming>) -> Result<Response<axum::body::Body>, !> {
     let chunks = match request.uri().path() {
         "/idle" => stream::pending().boxed(),
         "/busy" => stream::repeat(Bytes::from(vec![0; 16 << 10])).boxed(),
         _ => stream::iter([Bytes::from(format!("{:?}", request.version()))]).boxed(),
     };
-    let body = axum::body::Body::from_stream(chunks.map(Ok::<_, Infallible>));
+    let body = axum::body::Body::from_stream(chunks.map(Ok::<_, !>));
     Ok(Response::new(body))
 }
 

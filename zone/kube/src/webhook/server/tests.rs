@@ -1,4 +1,3 @@
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::{Body, Bytes, to_bytes};
@@ -34,7 +33,7 @@ fn webhooks(cached: Option<Namespace>, live: Option<Namespace>) -> (Router, Arc<
     let api_server = tower::service_fn(move |_: http::Request<kube::client::Body>| {
         counter.fetch_add(1, Ordering::Relaxed);
         let response = live.clone().map(Json).ok_or(StatusCode::FORBIDDEN);
-        std::future::ready(Ok::<_, Infallible>(response.into_response()))
+        std::future::ready(Ok::<_, !>(response.into_response()))
     });
     let injector = Injector {
         namespaces,
