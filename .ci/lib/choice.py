@@ -8,7 +8,6 @@ import dataclasses
 import fnmatch
 import hashlib
 import re
-from typing import Optional
 
 from .suite import Suite
 
@@ -24,8 +23,8 @@ class Pass:
     """
 
     date: str
-    commit: Optional[str]
-    seconds: Optional[int]
+    commit: str | None
+    seconds: int | None
     inputs: str
 
 
@@ -35,7 +34,7 @@ class State:
 
     suite: Suite
     inputs: str
-    last_pass: Optional[Pass]
+    last_pass: Pass | None
 
     @property
     def is_stale(self):

@@ -21,7 +21,7 @@ jobs:
       # For h2spec and the conformance suite of Gateway API.
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: ./.github/actions/setup
       # Some tests need root to set up their networks.
@@ -59,7 +59,7 @@ jobs:
       # For h2spec and the conformance suite of Gateway API.
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: ./.github/actions/setup
       # Some tests need root to set up their networks.

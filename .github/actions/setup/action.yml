@@ -1,5 +1,5 @@
 name: Set up
-description: Installs Rust and micromamba, and restores the caches.
+description: Installs Rust, Python, Node.js and micromamba, and restores the caches.
 runs:
   using: composite
   steps:
@@ -8,6 +8,12 @@ runs:
       run: |
         rustup toolchain install 1.100.1 --profile minimal --component clippy,rustfmt
         echo RUSTUP_TOOLCHAIN=1.100.1 >> "$GITHUB_ENV"
+    - uses: actions/setup-python@v6
+      with:
+        python-version-file: .python-version
+    - uses: actions/setup-node@v6
+      with:
+        node-version-file: common/console/browser/package.json
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
