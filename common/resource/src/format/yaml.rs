@@ -311,6 +311,15 @@ impl<'de, F: InputFormat> Visitor<'de> for NodeVisitor<F> {
         Ok(DocumentNode::Number(value.into(), ScalarForm::Typed))
     }
 
+    // A JSON number cannot hold these exactly. A string field gets the source text in any case.
+    fn visit_i128<E: serde::de::Error>(self, value: i128) -> Result<DocumentNode, E> {
+        self.visit_f64(value as f64)
+    }
+
+    fn visit_u128<E: serde::de::Error>(self, value: u128) -> Result<DocumentNode, E> {
+        self.visit_f64(value as f64)
+    }
+
     fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<DocumentNode, E> {
         Number::from_f64(value)
             .map(|value| DocumentNode::Number(value, ScalarForm::Typed))
