@@ -5,8 +5,8 @@
   if (blocks.length === 0) return;
 
   const script = document.createElement("script");
-  script.src = "https://cdn.jsdelivr.net/npm/mermaid@11.12.0/dist/mermaid.min.js";
-  script.integrity = "sha384-o+g/BxPwhi0C3RK7oQBxQuNimeafQ3GE/ST4iT2BxVI4Wzt60SH4pq9iXVYujjaS";
+  script.src = "https://cdn.jsdelivr.net/npm/mermaid@13.0.0/dist/mermaid.min.js";
+  script.integrity = "sha384-TxQHtmX41zT7+Usuq2Lc2q3Scx8O5jnvSSzQp9Gc4i6ikEsihcZ8gi3eLehP3b5F";
   script.crossOrigin = "anonymous";
   script.onload = async () => {
     mermaid.initialize({ startOnLoad: false, suppressErrorRendering: true });
