@@ -23,7 +23,7 @@ pub use self::config::{
     ALPN_ANY, ALPN_H2, ClientAuth, client_config, reloadable_client_config,
     reloadable_server_config, server_config,
 };
-pub use self::crypto::{install_provider, provider};
+pub use self::crypto::{generate_key, install_provider, provider};
 pub use self::error::TlsError;
 pub use self::files::{write_private, write_public};
 pub use self::handshake_error::explain_handshake_error;

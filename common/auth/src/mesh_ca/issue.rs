@@ -12,7 +12,7 @@ use pem::{EncodeConfig, LineEnding, Pem};
 use rcgen::string::Ia5String;
 use rcgen::{
     CertificateParams, DistinguishedName, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod,
-    KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
+    KeyUsagePurpose, SanType, date_time_ymd,
 };
 
 use super::sign::{PlaceholderSigner, sign};
@@ -64,7 +64,7 @@ impl MeshCa {
         &self,
         request: ProxyCertificateRequest<'_>,
     ) -> Result<WorkloadCertificate, MeshCaError> {
-        let key = KeyPair::generate().map_err(generate_error)?;
+        let key = crate::tls::generate_key().map_err(generate_error)?;
         // `sign` fills in the issuer name.
         let mut ca_params = CertificateParams::default();
         if let Some(key_id) = &self.key_id {

@@ -14,6 +14,7 @@ use rcgen::{
 use rustls::pki_types::CertificateDer;
 
 use super::certificate::CertificateInfo;
+use super::crypto::generate_key;
 use super::error::TlsError;
 use super::pem::{certificates_from_pem, encode_pem};
 
@@ -81,7 +82,7 @@ impl CertificateRequest {
     /// # Errors
     /// Fails if the system random number generator fails.
     pub fn generate() -> Result<Self, TlsError> {
-        Self::from_key_pair(&KeyPair::generate().map_err(generate_error)?)
+        Self::from_key_pair(&generate_key().map_err(generate_error)?)
     }
 
     /// Creates a CSR for an existing key, to renew its certificate.
@@ -117,7 +118,7 @@ impl Ca {
     /// # Errors
     /// Fails if the system random number generator fails or the name cannot be encoded.
     pub fn generate(common_name: &str, now: Timestamp) -> Result<Self, TlsError> {
-        let key = KeyPair::generate().map_err(generate_error)?;
+        let key = generate_key().map_err(generate_error)?;
         let mut params = base_params(common_name, now, PERMANENT)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -166,7 +167,7 @@ impl Ca {
         validity: Duration,
         now: Timestamp,
     ) -> Result<IssuedCertificate, TlsError> {
-        let key = KeyPair::generate().map_err(generate_error)?;
+        let key = generate_key().map_err(generate_error)?;
         let params = self.leaf_params(common_name, names, validity, now)?;
         let certificate = params
             .signed_by(&key, &self.issuer)

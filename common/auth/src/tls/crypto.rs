@@ -1,7 +1,8 @@
-//! The cryptography provider and the root certificates of rustls.
+//! The cryptography provider, new keys and the root certificates of rustls.
 
 use std::sync::Arc;
 
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
@@ -22,6 +23,17 @@ pub fn install_provider() {
 )]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Generates the key of a certificate, with ECDSA on P-256.
+///
+/// rcgen's default is P-384. Envoy does not offer that curve by default, so over TLS 1.2 it rejects
+/// such a server (findings/envoy-rejects-rcgen-default-key.sh).
+///
+/// # Errors
+/// Fails if the system random number generator fails.
+pub fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }
 
 pub(super) fn build_root_store(cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {

@@ -159,7 +159,7 @@ impl Worker {
                 return Err(failure);
             }
         };
-        let key = KeyPair::generate()?;
+        let key = torii_auth::tls::generate_key()?;
         let pending = PendingOrder {
             request_id: self.request_id.clone(),
             thumbprint: account.key_thumbprint().to_owned(),

@@ -37,7 +37,8 @@ impl Network {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, "ca");
-        let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let ca =
+            CertifiedIssuer::self_signed(params, torii_auth::tls::generate_key().unwrap()).unwrap();
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("ca.pem"), ca.pem()).unwrap();
         Self {
@@ -84,7 +85,7 @@ impl Network {
     pub(super) fn issue(&self, names: Vec<SanType>) -> (rcgen::Certificate, KeyPair) {
         let mut params = CertificateParams::default();
         params.subject_alt_names = names;
-        let key = KeyPair::generate().unwrap();
+        let key = torii_auth::tls::generate_key().unwrap();
         (params.signed_by(&key, &self.ca).unwrap(), key)
     }
 
