@@ -323,7 +323,8 @@ impl Gateway<'_> {
         let builder = self.client.request(request.method.parse::<Method>()?, url);
         let mut builder = builder.header(HOST, &request.host);
         for (name, value) in &request.headers {
-            builder = builder.header(name, value);
+            // As a string, a value may have only ASCII.
+            builder = builder.header(name, value.as_bytes());
         }
         let mut response = builder.send().await?;
         let mut body = Vec::new();
@@ -353,5 +354,32 @@ impl Resolve for FixedAddresses {
     fn resolve(&self, _: Name) -> Resolving {
         let addresses: Addrs = Box::new(self.0.clone().into_iter());
         Box::pin(std::future::ready(Ok(addresses)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_testing::stub_server::{StubReply, StubServer};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn header_value_outside_ascii_is_sent() {
+        torii_auth::tls::install_provider();
+        let server = StubServer::http(&[StubReply::respond(200, "")]).await;
+        let gateway = Gateway {
+            client: Client::builder().no_proxy().build().unwrap(),
+            url: server.url().parse().unwrap(),
+            ignored_headers: &[],
+        };
+        let request = SafeRequest {
+            method: "GET",
+            host: server.address.to_string(),
+            path: "/city".to_owned(),
+            headers: vec![("x-city".to_owned(), "Zürich".to_owned())],
+        };
+        gateway.try_send(&request).await.unwrap();
+        let sent = &server.requests()[0].headers["x-city"];
+        assert_eq!(sent.as_bytes(), "Zürich".as_bytes());
     }
 }
