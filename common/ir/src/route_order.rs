@@ -51,7 +51,8 @@ pub fn shadowed_routes<'a>(domain: &str, routes: &'a [Arc<Route>]) -> Vec<(&'a R
             http_match::find_shadowed(&ranks, |index| &routes[index].matcher)
         }
     };
-    let messages = shadowed.into_iter().map(|(later, earlier)| {
+    // A protected match can occur twice, to come before a rule with higher precedence.
+    let messages = shadowed.into_iter().filter(|(later, earlier)| routes[*later].id != routes[*earlier].id).map(|(later, earlier)| {
         let later = &*routes[later];
         let earlier = &*routes[earlier];
         let name = match &earlier.tie_break {

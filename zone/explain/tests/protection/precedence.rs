@@ -110,6 +110,15 @@ fn weaker_credentials_do_not_open_protected_path() {
 }
 
 #[test]
+fn protected_rule_is_not_shadowed_by_its_own_part() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route app a.com /; route admin * /admin; policy staff admin");
+    let notes = zone.explain("a.com/admin").notes;
+    let is_shadowed = notes.iter().any(|note| note.contains("can never match"));
+    assert!(!is_shadowed, "{notes:#?}");
+}
+
+#[test]
 fn filters_protect_like_policies() {
     let denial =
         "{type: HTTPRouteFilter, name: deny.ns, spec: {directResponse: {statusCode: 403}}}";

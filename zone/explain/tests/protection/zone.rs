@@ -156,7 +156,7 @@ impl Zone {
         fresh.into_iter().map(|found| found.reason).collect()
     }
 
-    fn explain(&mut self, url: &str) -> Explanation {
+    pub(crate) fn explain(&mut self, url: &str) -> Explanation {
         let scheme = if url.contains("://") { "" } else { "http://" };
         let mut request = GatewayRequest::get(&format!("{scheme}{url}")).unwrap();
         request.client_ip = Some([203, 0, 113, 1].into());
