@@ -110,6 +110,25 @@ fn weaker_credentials_do_not_open_protected_path() {
 }
 
 #[test]
+fn separate_protected_paths_do_not_conflict_below_open_expression() {
+    for path in ["/shop", "~/shop/[a-z.]+"] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(r"route app a.com ~.*\.php");
+        zone.write(&format!("route shop * {path}; {}", customers("shop")));
+        // More than the parts that one match may have.
+        for number in 0..6 {
+            zone.write(&format!(
+                "route admin{number} * /admin{number}; policy staff{number} admin{number}"
+            ));
+        }
+        zone.expect("a.com/shop/x.php 200, a.com/x.php 200, a.com/admin0/x.php 403");
+        zone.expect("a.com/admin5/x.php 403, a.com/admin5/x 403, a.com/admin5/x.php?/shop/x 403");
+        zone.expect("a.com/shop/..;/admin0/x.php 403");
+        assert_eq!(zone.problems(), [""; 0], "{path}");
+    }
+}
+
+#[test]
 fn protected_rule_is_not_shadowed_by_its_own_part() {
     let mut zone = Zone::new("HTTPRoute");
     zone.write("route app a.com /; route admin * /admin; policy staff admin");

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use torii_ir::edge::AccessCheck;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Route, Source};
 use torii_protection::overlap::{
-    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap,
+    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap, may_share_path,
     may_share_target, wildcard_advice,
 };
 use torii_status_proto::status::v1::Severity;
@@ -195,6 +195,11 @@ impl<'a> Search<'a> {
         if !overlaps || covers_strictly(route, whole) {
             return None;
         }
+        // The path of a part can be that of the rule that it comes before.
+        let is_limited = rival.matcher.path != whole.matcher.path;
+        if is_limited && self.avoids_parts_of(whole) {
+            return None;
+        }
         let is_too_complex = self.steps > MAX_STEPS;
         let steps = &mut self.steps;
         if !is_too_complex {
@@ -248,6 +253,17 @@ impl<'a> Search<'a> {
             self.report(Severity::Warning, &whole.source, reason, report);
         }
         Some(part)
+    }
+
+    /// Returns whether no request of the match meets the [`path_condition`] of `whole`.
+    fn avoids_parts_of(&mut self, whole: &Route) -> bool {
+        let paths = [&self.route.matcher.path, &whole.matcher.path];
+        if matches!(paths[1], ir::PathMatch::Regex(_)) {
+            // That condition can reach into the query, so only its start rules a request out.
+            return !may_share_path(paths[0], paths[1]) && path_condition(paths[1]).is_some();
+        }
+        !may_share_path(paths[0], paths[1])
+            || self.steps <= MAX_STEPS && !has_path(paths, &[], &mut self.steps)
     }
 
     fn report_other_namespace(&self, check: &Source, rival: &Route, report: &mut Diagnostics) {
