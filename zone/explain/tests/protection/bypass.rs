@@ -99,6 +99,43 @@ fn exception_for_one_value_is_reported_on_another_hostname() {
 }
 
 #[test]
+fn exemption_for_one_value_is_reported_where_a_second_value_passes() {
+    for field in ["queryParams", "headers"] {
+        let mut view = prefix("/admin");
+        view[0][field] = json!([{"name": "a", "value": "view"}]);
+        for target in ["admin", "edge"] {
+            let mut zone = Zone::new("HTTPRoute");
+            zone.write(&format!(
+                "route admin a.com /admin; policy staff {target} view"
+            ));
+            zone.write(&route("view", &["a.com"], json!({"matches": view})));
+            assert_eq!(zone.problems(), [""; 0], "{field} {target}");
+            zone.write(&route("view", &[], json!({"matches": view})));
+            zone.expect_problem(POLICY, "if a request repeats a parameter or header");
+            // A protected rule for any path makes the host refuse a second value.
+            zone.write("route rest * /; policy same rest view");
+            assert_eq!(zone.problems(), [""; 0], "{field} {target}");
+        }
+    }
+}
+
+/// A team must not get the requests of another refused by naming its route.
+#[test]
+fn exemption_for_one_value_is_reported_between_namespaces() {
+    let mut view = prefix("/admin");
+    view[0]["queryParams"] = json!([{"name": "a", "value": "view"}]);
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}}");
+    zone.write("{type: ReferenceGrant, name: guests.ns, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: guest}], to: [{group: '', kind: Service}]}}");
+    zone.write(&route("view.guest", &["a.com"], json!({"matches": view})));
+    zone.write("route admin a.com /admin");
+    let policy = zone.document("policy staff admin view");
+    zone.write(&policy.replace(r#""name":"view""#, r#""name":"view","namespace":"guest""#));
+    zone.expect("a.com/admin 403, a.com/admin?a=view&a=del 200");
+    zone.expect_problem(POLICY, "if a request repeats a parameter or header");
+}
+
+#[test]
 fn second_listener_is_reported() {
     let gateway = "{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP}, {name: other, port: 81, protocol: HTTP}]}}";
     let mut zone = Zone::new("HTTPRoute");

@@ -219,11 +219,12 @@ fn check_sets(host: &ir::VirtualHost) -> BTreeSet<CheckSet> {
     let mut last = None;
     for route in &host.routes {
         let protection = &route.rule.protection;
-        // The rewrite of an exempt route is compared even if all routes have the same policies.
+        // The rewrite and the conditions of an exempt route are compared even if all routes have the same policies.
+        let has_conditions = !route.matcher.query.is_empty() || !route.matcher.headers.is_empty();
         if protection
             .as_ref()
             .is_some_and(|known| !known.waived.is_empty())
-            && paths::changes_path(route)
+            && (paths::changes_path(route) || has_conditions)
         {
             sets.insert(CheckSet::new());
         }

@@ -18,6 +18,7 @@ use torii_resource::hostname::specificity;
 
 use super::path_index::PathIndex;
 use super::precedence::path_condition;
+pub(super) use conditions::repetitions;
 use readings::{MAX_SEGMENTS, ProtectedPaths};
 
 /// The body of a refusal for a query or a header.
@@ -99,7 +100,7 @@ impl HostGuards {
         let mut all = Vec::new();
         for route in routes {
             if self.unrepeatable.contains(&route.id) {
-                for matcher in conditions::repetitions(&route.matcher) {
+                for matcher in repetitions(&route.matcher) {
                     all.push(refusing(route, matcher, AMBIGUOUS_CONDITION));
                 }
             }

@@ -14,6 +14,7 @@ use torii_protection::overlap::{
 
 use super::backends;
 use super::paths::{changes_path, in_lowercase, is_ambiguous, received, rewritten};
+use crate::edge::guard::repetitions;
 use crate::edge::path_index::{self, PathIndex};
 use crate::edge::precedence::path_condition;
 
@@ -120,11 +121,22 @@ impl<'a> Way<'a> {
             return true;
         }
         changes_path(route)
-            && route
-                .checks()
-                .iter()
-                .all(|other| other.digest != check.digest)
+            && is_exempt(route, check)
             && !is_narrower(&received.path, &protected.path, steps)
+    }
+
+    /// Returns whether it is exempt from `check` for some values of a parameter or header, and its host lets a request
+    /// add those of `protected`.
+    fn takes_second_value(self, check: &AccessCheck, protected: &HttpMatch) -> bool {
+        let route = self.route();
+        let is_refused = |repeated: &HttpMatch| {
+            let mut earlier = self.earlier().iter().rev();
+            earlier.any(|other| other.matcher == *repeated)
+        };
+        matches!(route.rule.action, ir::Action::Forward(_))
+            && is_exempt(route, check)
+            && excepts_values(&route.matcher, protected)
+            && !repetitions(&route.matcher).iter().all(is_refused)
     }
 
     /// Returns whether it is a copy of a later match whose own path has become a condition.
@@ -155,6 +167,12 @@ impl<'a> Way<'a> {
             && (matches!(path, PathMatch::Regex(pattern) if pattern.starts_with("(?i)"))
                 || is_within(&route.matcher.path, path, steps))
     }
+}
+
+/// Returns whether `route` may do without `check`, and does.
+fn is_exempt(route: &Route, check: &AccessCheck) -> bool {
+    let mut checks = route.checks().iter();
+    !route.lacks(check) && checks.all(|other| other.digest != check.digest)
 }
 
 fn shares_backend(route: &Route, other: &Route) -> bool {
@@ -247,8 +265,11 @@ pub(super) fn compare(
     let has_one_gateway = ways
         .iter()
         .all(|way| way.gateway.is_some() && way.gateway == ways[0].gateway);
-    // Within one host, only a rewrite leads around a check.
-    if has_one_host && ways.iter().all(|way| !changes_path(way.route()))
+    // Within one host and namespace, only a rewrite leads around a check.
+    let is_plain = |way: &Way<'_>| {
+        !changes_path(way.route()) && way.route().namespace() == ways[0].route().namespace()
+    };
+    if has_one_host && ways.iter().all(is_plain)
         || has_one_gateway
         || ways.iter().all(|way| way.route().checks().is_empty())
     {
@@ -288,11 +309,14 @@ pub(super) fn compare(
             let Way { host, port, .. } = way;
             let is_decided =
                 !changes_path(way.route()) && protected.hosts.contains(&way.host_key());
-            if is_decided
-                || way
-                    .gateway
-                    .is_some_and(|gateway| protected.gateways.contains(gateway))
-                || !way.avoids(check, matcher, &received[position], steps)
+            if way
+                .gateway
+                .is_some_and(|gateway| protected.gateways.contains(gateway))
+            {
+                continue;
+            }
+            let avoids = !is_decided && way.avoids(check, matcher, &received[position], steps);
+            if !avoids && !way.takes_second_value(check, matcher)
                 || check.is_intended(&host.domain, port)
                 // A request can have two values of a parameter or header, so these separate nothing.
                 || !may_share_target(matcher, &received[position])
@@ -322,8 +346,14 @@ pub(super) fn compare(
                 && found.insert((way.host_key(), &way.route().id))
             {
                 taken.extend(&as_written);
-                let is_respelled = !as_written.is_empty() && !has_path(paths, &taken, steps);
-                add(way, describe(check, original, way, is_respelled));
+                let manner = if !avoids {
+                    ", if a request repeats a parameter or header"
+                } else if !as_written.is_empty() && !has_path(paths, &taken, steps) {
+                    ", in another letter case or spelling"
+                } else {
+                    ""
+                };
+                add(way, describe(check, original, way, manner));
             }
         }
     }
@@ -390,7 +420,7 @@ fn group_by_check<'a>(ways: &[Way<'a>], received: &[HttpMatch]) -> Vec<Protected
     groups.into_values().flatten().collect()
 }
 
-fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, is_respelled: bool) -> String {
+fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, manner: &str) -> String {
     let source = &open.route().source;
     let domain = &open.host.domain;
     let port = open.port;
@@ -407,13 +437,8 @@ fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, is_respelled
         .gateway
         .map(|name| format!(" of {name}"))
         .unwrap_or_default();
-    let spelling = if is_respelled {
-        ", in another letter case or spelling"
-    } else {
-        ""
-    };
     format!(
-        "is bypassed on host {domain}, port {port}{gateway}: {} of {} reaches the backend and path of {} without it{spelling}: {fix}",
+        "is bypassed on host {domain}, port {port}{gateway}: {} of {} reaches the backend and path of {} without it{manner}: {fix}",
         source.field,
         source.resource,
         protected.route().source.resource

@@ -43,7 +43,7 @@ fn after_name(values: &str, can_be_empty: bool) -> String {
 }
 
 /// Returns the requests of `matcher` that have one of its parameters or headers a second time.
-pub(super) fn repetitions(matcher: &HttpMatch) -> Vec<HttpMatch> {
+pub(in crate::edge) fn repetitions(matcher: &HttpMatch) -> Vec<HttpMatch> {
     let mut conditions = Vec::new();
     for parameter in &matcher.query {
         let pair = format!("{}(?:={ANY_TEXT})?", spellings(&parameter.name));
