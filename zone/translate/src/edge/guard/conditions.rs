@@ -5,6 +5,7 @@
 
 use percent_encoding::percent_decode_str;
 use regex_syntax::escape;
+use regex_syntax::hir::literal::Extractor;
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind};
 use torii_ir::{HeaderMatch, HttpMatch, QueryMatch, ValueMatch};
 use torii_resource::re2;
@@ -124,21 +125,31 @@ fn spellings_of_matches(expression: &Hir) -> String {
         HirKind::Class(Class::Bytes(_)) => ANY_TEXT.to_owned(),
         HirKind::Repetition(repetition) => {
             let max = repetition.max.map_or(String::new(), |max| max.to_string());
-            format!(
-                "(?:{}){{{},{max}}}",
-                spellings_of_matches(&repetition.sub),
+            // One repeat can complete the escape of another, so a decoded value may have fewer.
+            let min = if has_open_escape(&repetition.sub) {
+                repetition.min.min(1)
+            } else {
                 repetition.min
-            )
+            };
+            let once = spellings_of_matches(&repetition.sub);
+            format!("(?:{once}){{{min},{max}}}")
         }
         HirKind::Capture(capture) => spellings_of_matches(&capture.sub),
         HirKind::Concat(parts) => {
             let mut pattern = String::new();
+            let mut is_in_escape = false;
             for part in parts {
-                pattern += &spellings_of_matches(part);
-                // The next parts may be digits of the escape, which a decoded value lacks.
-                if has_open_escape(part) {
-                    return pattern + ANY_TEXT;
+                if is_in_escape && may_start_with_digit(part) {
+                    // A decoded value lacks the digits of the escape.
+                    pattern += ANY_TEXT;
+                    let Some(rest) = after_digits(part) else {
+                        return pattern;
+                    };
+                    pattern += &spellings_of_matches(&rest);
+                } else {
+                    pattern += &spellings_of_matches(part);
                 }
+                is_in_escape = has_open_escape(part);
             }
             pattern
         }
@@ -160,11 +171,40 @@ fn has_open_escape(expression: &Hir) -> bool {
         HirKind::Literal(literal) => {
             before_open_escape(&String::from_utf8_lossy(&literal.0)).is_some()
         }
+        // `.` and negated classes stand for decoded characters. Otherwise `.*del` would refuse `camel`, for `ca%6del`.
         HirKind::Class(Class::Unicode(class)) => {
-            listed_members(class).is_some_and(|members| members.contains(&'%'))
+            contains(class, '%') && !contains(class, char::MAX)
         }
         kind => kind.subs().iter().any(has_open_escape),
     }
+}
+
+fn contains(class: &ClassUnicode, character: char) -> bool {
+    class
+        .iter()
+        .any(|range| (range.start()..=range.end()).contains(&character))
+}
+
+/// Returns whether a match may start with a hexadecimal digit, or leave the start to what follows it.
+fn may_start_with_digit(expression: &Hir) -> bool {
+    let starts = Extractor::new().extract(expression);
+    let Some(starts) = starts.literals() else {
+        return true;
+    };
+    starts
+        .iter()
+        .any(|start| start.as_bytes().first().is_none_or(u8::is_ascii_hexdigit))
+}
+
+/// Returns what follows the digits with which a literal can complete an escape, or `None` if those can reach further.
+fn after_digits(expression: &Hir) -> Option<Hir> {
+    let HirKind::Literal(literal) = expression.kind() else {
+        return None;
+    };
+    let start = literal.0.iter().take(2);
+    let digits = start.take_while(|byte| byte.is_ascii_hexdigit()).count();
+    let rest = &literal.0[digits..];
+    (!rest.is_empty()).then(|| Hir::literal(rest))
 }
 
 /// A character up to U+00FF also stands for one byte, since that is what Envoy takes `\xc3` for.
@@ -204,10 +244,7 @@ fn spellings_of_class(class: &ClassUnicode) -> String {
         [('\0', '%'), ('\'', '\x7f')].map(|(first, last)| ClassUnicodeRange::new(first, last)),
     );
     // With `%`, a class matches the escape of any character.
-    if !class
-        .iter()
-        .any(|range| (range.start()..=range.end()).contains(&'%'))
-    {
+    if !contains(class, '%') {
         ascii.intersect(class);
     }
     let mut ranges = String::new();
