@@ -111,7 +111,7 @@ fn weaker_credentials_do_not_open_protected_path() {
 
 #[test]
 fn separate_protected_paths_do_not_conflict_below_open_expression() {
-    for path in ["/shop", "~/shop/[a-z.]+"] {
+    for path in ["/shop", "~/shop/[a-z.]+", "~/[st]hop/.*", "~(?i)/shop/.*"] {
         let mut zone = Zone::new("HTTPRoute");
         zone.write(r"route app a.com ~.*\.php");
         zone.write(&format!("route shop * {path}; {}", customers("shop")));
@@ -126,6 +126,21 @@ fn separate_protected_paths_do_not_conflict_below_open_expression() {
         zone.expect("a.com/shop/..;/admin0/x.php 403");
         assert_eq!(zone.problems(), [""; 0], "{path}");
     }
+}
+
+/// A part has the expression of its match as a condition on the whole target.
+#[test]
+fn part_of_expression_does_not_take_protected_requests_by_their_query() {
+    let documents = [
+        r"route app a.com ~.*\.php",
+        "route shop * ~/[a-z]+(/shop/.*|[^a-z/].*/shop)",
+        &customers("shop"),
+        "route admin * =/x.php",
+        "policy staff admin",
+    ];
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(&documents.join("; "));
+    assert_ne!(zone.status("a.com/x.php?/shop"), 200);
 }
 
 #[test]

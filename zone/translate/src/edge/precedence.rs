@@ -12,8 +12,8 @@ use std::sync::Arc;
 use torii_ir::edge::AccessCheck;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Route, Source};
 use torii_protection::overlap::{
-    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap, may_share_path,
-    may_share_target, wildcard_advice,
+    covers_path, has_path, has_target, implies_conditions, is_narrower, is_within, may_overlap,
+    may_share_path, may_share_target, wildcard_advice,
 };
 use torii_status_proto::status::v1::Severity;
 
@@ -258,12 +258,21 @@ impl<'a> Search<'a> {
     /// Returns whether no request of the match meets the [`path_condition`] of `whole`.
     fn avoids_parts_of(&mut self, whole: &Route) -> bool {
         let paths = [&self.route.matcher.path, &whole.matcher.path];
-        if matches!(paths[1], ir::PathMatch::Regex(_)) {
-            // That condition can reach into the query, so only its start rules a request out.
-            return !may_share_path(paths[0], paths[1]) && path_condition(paths[1]).is_some();
+        // Without that condition, a part has all paths of the rule that it comes before.
+        let [own, Some(other)] = paths.map(intersection::header_pattern) else {
+            return false;
+        };
+        if !may_share_path(paths[0], paths[1]) {
+            return true;
         }
-        !may_share_path(paths[0], paths[1])
-            || self.steps <= MAX_STEPS && !has_path(paths, &[], &mut self.steps)
+        if self.steps > MAX_STEPS {
+            return false;
+        }
+        if matches!(paths[1], ir::PathMatch::Regex(_)) {
+            // The condition for an expression can reach into the query.
+            return own.is_some_and(|own| !has_target([own, other], &mut self.steps));
+        }
+        !has_path(paths, &[], &mut self.steps)
     }
 
     fn report_other_namespace(&self, check: &Source, rival: &Route, report: &mut Diagnostics) {

@@ -69,7 +69,7 @@ fn rewrite_without_prefix(route: &Route) -> Option<PathRewrite> {
 }
 
 /// Returns an expression that matches at least the paths of a match, with any query.
-fn header_pattern(path: &PathMatch) -> Option<String> {
+pub(super) fn header_pattern(path: &PathMatch) -> Option<String> {
     Some(match path {
         PathMatch::Exact(path) => format!(r"{}(?:\?.*)?", escape(path)),
         PathMatch::Prefix(path) => format!("{}(?:[/?].*)?", escape(path)),
