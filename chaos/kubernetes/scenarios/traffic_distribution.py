@@ -31,14 +31,18 @@ def test_traffic_distribution(cluster):
         cluster.wait_until(f"the gateways follow {value}", lambda: has_answers(lambda node: {node} if value else set(cluster.workers)))
 
     warnings = lambda: [found["reason"] for found in json.loads(torii(cluster, "status -o json")).get("problems", []) if found["code"] == "NotFaultTolerant"]
-    assert warnings() == []
+    cluster.wait_until("status has no warning about placement", lambda: warnings() == [])
     cluster.kubectl("cordon node2 node3")
     deleted = gateway_pods(cluster)[0]
     cluster.kubectl("delete pods --wait=false -l torii.io/deployment=near-torii")
     cluster.wait_until("a deleted pod is no longer an endpoint", lambda: not is_serving(cluster, deleted))
     assert http_get(deleted.address, port=80) == deleted.spec["nodeName"]
     cluster.wait_until("status warns", lambda: any("default/near-torii run on the Kubernetes node node1" in text for text in warnings()))
-    cluster.kubectl("uncordon node2 node3")
+    cluster.kubectl("cordon node1")
+    remaining = [pod.name for pod in gateway_pods(cluster) if "deletionTimestamp" not in pod.meta]
+    cluster.kubectl(f"delete pod --wait=false {remaining[0]}")
+    cluster.wait_until("status warns of the only ready pod", lambda: any("only one of the 2 pods of the gateway default/near-torii" in text for text in warnings()))
+    cluster.kubectl("uncordon node1 node2 node3")
     cluster.kubectl("create quota no-pods --hard=pods=0")
     cluster.kubectl("rollout restart deployment near-torii")
     cluster.wait_until("status names the stuck rollout", lambda: any("default/near-torii cannot start new pods" in text for text in warnings()))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::{Node, Pod, PodCondition};
 use kube::api::ListParams;
 use kube::core::ObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt as _};
@@ -32,6 +32,25 @@ struct PlacedPod {
     #[serde(deserialize_with = "observed_metadata")]
     metadata: ObjectMeta,
     spec: PlacedSpec,
+    status: PlacedStatus,
+}
+
+impl PlacedPod {
+    /// Returns its node, or an empty string unless it is ready.
+    fn serving_node(&self) -> String {
+        let mut conditions = self.status.conditions.iter();
+        if conditions.any(|found| found.type_ == "Ready" && found.status == "True") {
+            self.spec.node_name.clone()
+        } else {
+            String::new()
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default)]
+struct PlacedStatus {
+    conditions: Vec<PodCondition>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -48,7 +67,7 @@ pub(crate) struct ControlPlanePods {
     pub(crate) needs_quorum: bool,
 }
 
-/// The node of each pod, or an empty string while it has none.
+/// The node of each pod, or an empty string while it has none. A pod of a Deployment has one only while it is ready.
 #[derive(Debug, Default, PartialEq)]
 struct Placement {
     control_plane: Vec<String>,
@@ -89,7 +108,7 @@ pub(crate) async fn run(
             Some(event) = deployment_events.next() => drop(deployments.apply(event)),
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                 due = None;
-                let placement = Placement::of(&own_pods, &gateway_pods, &deployments);
+                let placement = Placement::of(&own_pods, replicas.needs_quorum, &gateway_pods, &deployments);
                 if !own_pods.has_synced() || reported.as_ref() == Some(&placement) {
                     continue;
                 }
@@ -108,13 +127,19 @@ pub(crate) async fn run(
 impl Placement {
     fn of(
         replicas: &ObjectCache<PlacedPod>,
+        needs_quorum: bool,
         gateways: &ObjectCache<PlacedPod>,
         deployments: &ObjectCache<ObservedDeployment>,
     ) -> Self {
         let stays = |pod: &&PlacedPod| pod.metadata.deletion_timestamp.is_none();
         let mut placement = Self::default();
         for pod in replicas.all().filter(stays) {
-            placement.control_plane.push(pod.spec.node_name.clone());
+            // Status already reports the members that do not answer.
+            placement.control_plane.push(if needs_quorum {
+                pod.spec.node_name.clone()
+            } else {
+                pod.serving_node()
+            });
         }
         for pod in gateways.all().filter(stays) {
             // The name of a ReplicaSet is that of its Deployment, and a hash.
@@ -129,7 +154,7 @@ impl Placement {
                     .gateways
                     .entry(name)
                     .or_default()
-                    .push(pod.spec.node_name.clone());
+                    .push(pod.serving_node());
             }
         }
         for deployment in deployments.all() {
@@ -167,12 +192,8 @@ type Zones = BTreeMap<String, Option<String>>;
 fn warnings(placement: &Placement, needs_quorum: bool, zones: &Zones) -> Vec<String> {
     let mut gateways = Vec::new();
     for (name, nodes) in &placement.gateways {
-        if let Some(domain) = domain_with(nodes.len(), nodes, zones) {
-            gateways.push(format!(
-                "all {} pods of the gateway {name} run {domain}, whose loss would stop its traffic: make room elsewhere, and delete one of them",
-                nodes.len()
-            ));
-        }
+        let owner = format!("the gateway {name}");
+        gateways.extend(deployment_warning(&owner, "stop its traffic", nodes, zones));
     }
     for name in &placement.stuck {
         gateways.push(format!(
@@ -187,11 +208,29 @@ fn warnings(placement: &Placement, needs_quorum: bool, zones: &Zones) -> Vec<Str
             "most of the {total} members of the control plane run {domain}, whose loss would stop all writes: provide nodes in three availability zones, remove controlPlane.allowSharedNodes if it is set, and delete one of those pods with its volume"
         ))
     } else {
-        domain_with(total, nodes, zones).map(|domain| format!(
-            "all {total} pods of the control plane run {domain}, whose loss would keep changes from proxies for minutes: make room elsewhere, and delete one of them"
-        ))
+        let harm = "keep changes from proxies for minutes";
+        deployment_warning("the control plane", harm, nodes, zones)
     };
     replicas.into_iter().chain(gateways).collect()
+}
+
+/// Returns the warning for a Deployment of several pods, if those that are ready share a node or availability zone.
+fn deployment_warning(owner: &str, harm: &str, nodes: &[String], zones: &Zones) -> Option<String> {
+    let total = nodes.len();
+    let ready: Vec<_> = nodes.iter().filter(|node| !node.is_empty()).collect();
+    if let [node] = ready[..]
+        && total > 1
+        && zones.len() > 1
+    {
+        return Some(format!(
+            "only one of the {total} pods of {owner} is ready, on the Kubernetes node {node}, whose loss would {harm}: `kubectl describe` of the others has the cause"
+        ));
+    }
+    let domain = domain_with(ready.len(), nodes, zones)?;
+    Some(format!(
+        "all {} ready pods of {owner} run {domain}, whose loss would {harm}: make room elsewhere, and delete one of them",
+        ready.len()
+    ))
 }
 
 /// Describes the node or availability zone with at least `count` of several pods. If the cluster has no other,
@@ -236,7 +275,11 @@ mod tests {
             ("a b c", "x y y", Some("zone y"), None),
             ("b c", "x y y", Some("zone y"), Some("zone y")),
             ("a b c", "x x x", None, None),
-            ("a  ", "x y z", None, None),
+            ("a  ", "x y z", None, Some("node a")),
+            ("a ", "x", None, None),
+            (" ", "x y", None, None),
+            ("a b ", "x y z", None, None),
+            ("b c  ", "x y y", None, Some("zone y")),
             ("a a b b c", "x y z", None, None),
         ] {
             let nodes: Vec<_> = pods.split(' ').map(str::to_owned).collect();
