@@ -11,7 +11,7 @@ from chaos.harness.clients import HOST, open_socket, request
 from chaos.harness.wait import wait_until
 from chaos.local.deployment import Process
 from chaos.local.resources import GATEWAY_API, Site, backend, ca_bundle, from_guide, kubernetes, policy
-from chaos.local.services import SERVICES, AuthorizationServer, Certificate
+from chaos.local.services import SERVICES, AuthorizationServer, Certificate, less_common_keys
 
 OFFICE, BALANCER, STRANGER = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 ADMINS = [{"claims": [{"claim": ["groups"], "anyOf": ["admin"]}]}]
@@ -183,6 +183,9 @@ def test_reused_connection_cannot_skip_client_certificate(site, page):
     assert site.status("/", host=protected, tls=True, certificate=kim) == 403
     assert deployment.app.requests == []
     assert "DNS=jo.example.com" in site.get("/", host=protected, tls=True, certificate=jo).echo["headers"]["x-forwarded-client-cert"]
+    for name, key in less_common_keys().items():
+        other = Certificate.create(name, "jo.example.com", ca=deployment.ca, key=key)
+        assert site.status("/", host=protected, tls=True, certificate=other) == 200, name
 
 
 @pytest.mark.parametrize("api", ["HTTPRoute", "MeshGatewayRoute"])

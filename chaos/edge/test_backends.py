@@ -6,6 +6,7 @@ import datetime
 import json
 import signal
 import socket
+import ssl
 import struct
 import subprocess
 import threading
@@ -17,7 +18,7 @@ from chaos.harness.clients import HOST, Connection
 from chaos.harness.wait import wait_until
 from chaos.local.deployment import DIR, DRAIN_SECONDS, proxy_name
 from chaos.local.resources import GATEWAY_API, Site, ca_bundle, certificate_secrets, kubernetes, policy, secret
-from chaos.local.services import PAGE, Certificate, Server
+from chaos.local.services import PAGE, Certificate, Server, less_common_keys
 
 pytestmark = pytest.mark.one_zone
 CLOSED_PORT = 9
@@ -77,6 +78,20 @@ def test_pool_with_tls_skips_dead_member(site, start_server):
     ports = first.server_port, second.server_port, CLOSED_PORT
     site.serve(route(pool=[host(port) for port in ports]), tls_policy(*ports), ca_bundle("backends", site.deployment.ca))
     assert {site.get("/pool", method="POST").echo["port"] for _ in range(60)} == set(ports[:2])
+
+
+def test_backend_may_have_any_common_key_or_curve(site, start_server):
+    ca, servers = site.deployment.ca, {}
+    for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+        for name, key in less_common_keys().items():
+            server = servers[f"{name}-{version.name}"] = start_server(Certificate.create(name, HOST, ca=ca, key=key))
+            server.socket.context.maximum_version = version
+    # Many guides for hardening nginx allow only this curve.
+    servers["one-curve"] = start_server(site.deployment.wildcard)
+    servers["one-curve"].socket.context.set_ecdh_curve("secp384r1")
+    ports = {name: server.server_port for name, server in servers.items()}
+    site.serve(route(**{name: [host(port)] for name, port in ports.items()}), tls_policy(*ports.values()), ca_bundle("backends", ca))
+    assert {name: site.status(f"/{name}") for name in ports} == dict.fromkeys(ports, 200)
 
 
 def test_tls_policy_for_misspelled_host_is_not_accepted(site, start_server):

@@ -17,7 +17,7 @@ import jwt
 import websockets.sync.server
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from chaos.local.deployment import DIR
 
@@ -40,13 +40,14 @@ PAGE = json.dumps(list(range(5000))).encode()
 class Certificate:
     path: Path
     key_path: Path
-    key: ec.EllipticCurvePrivateKey
+    key: ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey
     parsed: x509.Certificate
 
     @classmethod
-    def create(cls, name, *hostnames, ca=None, validity=(datetime.timedelta(days=-1), datetime.timedelta(days=90))):
+    def create(cls, name, *hostnames, ca=None, validity=(datetime.timedelta(days=-1), datetime.timedelta(days=90)), key=None):
         """Creates a certificate for hostnames or URIs, or without any a CA. `ca` signs it. `validity` is relative to now."""
-        key, subject = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string(f"CN={name}")
+        key = key or ec.generate_private_key(ec.SECP256R1())
+        subject = x509.Name.from_rfc4514_string(f"CN={name}")
         start, end = (datetime.datetime.now(datetime.timezone.utc) + offset for offset in validity)
         builder = x509.CertificateBuilder(
             ca.parsed.subject if ca else subject, subject, key.public_key(), x509.random_serial_number(), start, end
@@ -59,6 +60,15 @@ class Certificate:
         created.path.write_bytes(created.parsed.public_bytes(pem))
         created.key_path.write_bytes(key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
         return created
+
+
+def less_common_keys():
+    """Returns a key of each type that Envoy's default TLS settings refuse with some version of TLS."""
+    return {
+        "p384": ec.generate_private_key(ec.SECP384R1()),
+        "p521": ec.generate_private_key(ec.SECP521R1()),
+        "ed25519": ed25519.Ed25519PrivateKey.generate(),
+    }
 
 
 class Handler(http.server.BaseHTTPRequestHandler):

@@ -38,6 +38,25 @@ pub const MESH_ALPN: &str = "kuma";
 /// the handshake.
 pub const HANDSHAKE_TIMEOUT_MILLIS: u32 = 15_000;
 
+/// Envoy's key exchanges, and then the curves that it omits by default. In TLS 1.2, this list also limits the key of
+/// a server's certificate.
+const BACKEND_CURVES: [&str; 5] = ["X25519MLKEM768", "X25519", "P-256", "P-384", "P-521"];
+
+/// The signatures that Envoy accepts by default, and those of P-521 and Ed25519 keys.
+const PEER_SIGNATURES: [&str; 11] = [
+    "ecdsa_secp256r1_sha256",
+    "rsa_pss_rsae_sha256",
+    "rsa_pkcs1_sha256",
+    "ecdsa_secp384r1_sha384",
+    "rsa_pss_rsae_sha384",
+    "rsa_pkcs1_sha384",
+    "rsa_pss_rsae_sha512",
+    "rsa_pkcs1_sha512",
+    "ecdsa_secp521r1_sha512",
+    "ed25519",
+    "rsa_pkcs1_sha1",
+];
+
 /// A transport socket and the SDS secrets that it references, which become dependencies of the
 /// resource that contains it.
 #[derive(Clone, Debug, PartialEq)]
@@ -106,12 +125,15 @@ pub(crate) fn for_chain(
         ir::edge::TlsVersion::Tls12 => TlsProtocol::TlSv12 as i32,
         ir::edge::TlsVersion::Tls13 => TlsProtocol::TlSv13 as i32,
     };
-    let versions = common.tls_params.get_or_insert_default();
+    let parameters = common.tls_params.get_or_insert_default();
     if let Some(min) = chain.client.min_tls {
-        versions.tls_minimum_protocol_version = version(min);
+        parameters.tls_minimum_protocol_version = version(min);
     }
     if let Some(max) = chain.client.max_tls {
-        versions.tls_maximum_protocol_version = version(max);
+        parameters.tls_maximum_protocol_version = version(max);
+    }
+    if chain.client_validation.is_some() {
+        parameters.signature_algorithms = PEER_SIGNATURES.map(str::to_owned).into();
     }
     socket(&context, secrets.cloned())
 }
@@ -335,6 +357,15 @@ pub(crate) fn external_client_parameters() -> TlsParameters {
     TlsParameters {
         tls_maximum_protocol_version: TlsProtocol::TlSv13 as i32,
         ..TlsParameters::default()
+    }
+}
+
+/// Returns the TLS parameters for the backends of Gateways, which may have any key that other proxies accept.
+pub(super) fn backend_parameters() -> TlsParameters {
+    TlsParameters {
+        ecdh_curves: BACKEND_CURVES.map(str::to_owned).into(),
+        signature_algorithms: PEER_SIGNATURES.map(str::to_owned).into(),
+        ..external_client_parameters()
     }
 }
 

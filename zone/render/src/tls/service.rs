@@ -52,7 +52,7 @@ pub(crate) fn upstream(tls: &ir::ServiceTls, system_ca: &str) -> TlsSocket {
                 .then(|| "h2".to_owned())
                 .into_iter()
                 .collect(),
-            tls_params: Some(context::external_client_parameters()),
+            tls_params: Some(context::backend_parameters()),
             tls_certificate_sds_secret_configs: certificates
                 .map(context::sds_secret_config)
                 .collect(),

@@ -985,4 +985,5 @@ not_compared:
   'Listeners: Server-first protocols at a sidecar': It concerns only sidecars.
   'Listeners: In a STRICT mesh': It concerns only sidecars.
   'Connection draining: Sidecar': It concerns only sidecars.
+  'Gateway API: TLS to a backend': It concerns only backends with a BackendTLSPolicy.
   'Gateway API: Request timeout of a GRPCRoute': It concerns only GRPCRoutes.
