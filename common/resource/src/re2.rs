@@ -74,7 +74,8 @@ pub fn to_anchored_regex(pattern: &str) -> Result<String, String> {
     to_anchored_unicode_regex(&latin1(pattern))
 }
 
-/// Like [`to_anchored_regex`], but keeps each character of `pattern` whole, as its author reads it.
+/// Like [`to_anchored_regex`], but keeps each character of `pattern` whole, as its author reads it. Of a large class,
+/// it keeps the members up to U+00FF, and only some of the others.
 ///
 /// # Errors
 /// Returns a user-facing reason.

@@ -273,7 +273,8 @@ impl Rewriter<'_> {
         }
         push_literal(out, low);
         out.push('-');
-        push_literal(out, high);
+        // Envoy has only 256 characters, and each member can cost the parser time.
+        push_literal(out, (low..=high).nth(255).unwrap_or(high));
         Ok(())
     }
 }
@@ -284,7 +285,7 @@ fn latin1(value: u32) -> Option<char> {
 }
 
 /// Appends a literal character in a form that is valid both inside and outside classes.
-fn push_literal(out: &mut String, c: char) {
+pub(super) fn push_literal(out: &mut String, c: char) {
     if c.is_ascii_alphanumeric() || !c.is_ascii() || c == '_' {
         out.push(c);
     } else {
