@@ -121,6 +121,7 @@ fn expression_for_query_protects_the_decoded_values() {
         ("x[%a-z0-9]+(2F|5C)y", "x/y", "view"),
         ("x[%0-9A-F]{3}-y", "x/-y", "x/-z"),
         ("x(?:2F[%a-z]){2}2F", "x2F/a2F", "view"),
+        ("(?:2Fa[%a-z]){2}-y", "2Fa/ab-y", "2Fa/ab-z"),
         ("x(?:F%2){2}F", "xF//", "view"),
         (r"[a-z0-9%]+(\.pdf|\.doc)", "a/b.doc", "a/b.txt"),
         (".*del", "x%64el", "camel"),

@@ -6,7 +6,7 @@
 use percent_encoding::percent_decode_str;
 use regex_syntax::escape;
 use regex_syntax::hir::literal::Extractor;
-use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind};
+use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Repetition};
 use torii_ir::{HeaderMatch, HttpMatch, QueryMatch, ValueMatch};
 use torii_resource::re2;
 
@@ -124,14 +124,13 @@ fn spellings_of_matches(expression: &Hir) -> String {
         HirKind::Class(Class::Unicode(class)) => spellings_of_class(class),
         HirKind::Class(Class::Bytes(_)) => ANY_TEXT.to_owned(),
         HirKind::Repetition(repetition) => {
-            let max = repetition.max.map_or(String::new(), |max| max.to_string());
-            // One repeat can complete the escape of another, so a decoded value may have fewer.
-            let min = if has_open_escape(&repetition.sub) {
-                repetition.min.min(1)
-            } else {
-                repetition.min
-            };
-            let once = spellings_of_matches(&repetition.sub);
+            let Repetition { min, max, sub, .. } = repetition;
+            let once = spellings_of_matches(sub);
+            // Later repeats can complete an escape of the first.
+            if *max != Some(1) && has_open_escape(sub) && may_start_with_digit(sub) {
+                return format!("(?:{once}{ANY_TEXT}){{{},1}}", min.min(&1));
+            }
+            let max = max.map_or(String::new(), |max| max.to_string());
             format!("(?:{once}){{{min},{max}}}")
         }
         HirKind::Capture(capture) => spellings_of_matches(&capture.sub),
