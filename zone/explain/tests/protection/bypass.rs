@@ -6,7 +6,7 @@ use rand::seq::IndexedRandom as _;
 use serde_json::json;
 use torii_translate::ZoneBypasses;
 
-use crate::precedence::{prefix, route};
+use crate::precedence::{customers, prefix, route};
 use crate::zone::{APIS, Zone};
 
 const POLICY: &str = "Warning AuthorizationPolicy staff.ns";
@@ -225,6 +225,14 @@ fn path_that_is_open_beside_protected_route_is_no_bypass() {
     zone.write("route manual a.com /admin/help");
     assert_eq!(zone.problems(), [""; 0]);
     zone.write("-route manual; policy staff admin help");
+    assert_eq!(zone.problems(), [""; 0]);
+}
+
+#[test]
+fn narrower_rule_that_has_several_copies_is_no_bypass() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(r"route php a.com ~.*\.php; route site a.com /; policy staff site");
+    zone.write(&format!("route shop * /shop; {}", customers("shop")));
     assert_eq!(zone.problems(), [""; 0]);
 }
 

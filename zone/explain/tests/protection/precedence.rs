@@ -24,7 +24,7 @@ pub(crate) fn prefix(path: &str) -> Value {
 }
 
 /// Returns a policy that admits the stranger of [`Zone::status`], and differs from those of `policy`.
-fn customers(target: &str) -> String {
+pub(crate) fn customers(target: &str) -> String {
     format!(
         "{{type: AuthorizationPolicy, name: customers.ns, spec: {{targetRefs: [{{kind: HTTPRoute, name: {target}}}], sourceIPs: {{allow: [203.0.113.0/24]}}}}}}"
     )

@@ -194,17 +194,21 @@ impl<'a> Protected<'a> {
     /// Returns the routes that serve some of their requests without the check on purpose, each with one of them.
     fn exceptions(&self, ways: &[Way<'a>], steps: &mut usize) -> Vec<(Way<'a>, &'a Route)> {
         let mut found = Vec::new();
-        let mut seen = BTreeSet::new();
+        // The copies of a match have its ID, and other conditions.
+        let mut seen: BTreeMap<_, Vec<&HttpMatch>> = BTreeMap::new();
         for way in self.members.iter().map(|position| ways[*position]) {
             *steps += way.position;
             for (position, route) in way.earlier().iter().enumerate() {
                 let id = (&way.route().id, &route.id);
-                if !seen.contains(&id)
+                let is_seen = seen
+                    .get(&id)
+                    .is_some_and(|all| all.contains(&&route.matcher));
+                if !is_seen
                     && is_open_on_purpose(route, way.route(), self.check, steps)
                     && !excepts_values(&route.matcher, &way.route().matcher)
                     && !(Way { position, ..way }).is_shadowed(steps)
                 {
-                    seen.insert(id);
+                    seen.entry(id).or_default().push(&route.matcher);
                     found.push((way, &**route));
                 }
             }
