@@ -13,9 +13,6 @@ use torii_resource::re2;
 /// Limits of one comparison of regular expressions.
 const MAX_STATES: usize = 2_000;
 const MAX_AUTOMATON_BYTES: usize = 1 << 18;
-/// The characters that end a part of a URL (RFC 3986 §3).
-const END_OF_PATH: &[u8] = b"?#";
-const END_OF_QUERY: &[u8] = b"#";
 
 /// Returns the whole segments with which all paths of a match start, each followed by a slash.
 pub fn common_segments(path: &PathMatch) -> String {
@@ -197,14 +194,7 @@ struct Undecided;
 
 /// Looks for the shortest path that only the first two match.
 fn search(paths: &[&PathMatch], steps: &mut usize) -> Result<Option<String>, Undecided> {
-    search_rewritten(paths, &[], ["/", "/"], END_OF_PATH, steps)
-}
-
-/// Returns whether a path together with its query may match both regular expressions. Adds its cost to `steps`.
-pub fn has_target(patterns: [String; 2], steps: &mut usize) -> bool {
-    let both = patterns.map(PathMatch::Regex);
-    let found = search_rewritten(&both.each_ref(), &[], ["/", "/"], END_OF_QUERY, steps);
-    !matches!(found, Ok(None))
+    search_rewritten(paths, &[], ["/", "/"], steps)
 }
 
 /// Returns whether a request whose prefix is replaced can get a path that matches `both` and none of `taken`,
@@ -221,18 +211,17 @@ pub fn has_rewritten_path(
     let paths = [&both[..], taken].concat();
     replacement.is_empty() && has_path([both[0], &root], taken, steps)
         || !matches!(
-            search_rewritten(&paths, earlier, [replacement, prefix], END_OF_PATH, steps),
+            search_rewritten(&paths, earlier, [replacement, prefix], steps),
             Ok(None)
         )
 }
 
 /// Looks for a path that starts with `starts[0]`, and that only the first two of `paths` match. With `starts[1]`
-/// in that place, it must match none of `earlier`. It has none of the characters in `excluded`.
+/// in that place, it must match none of `earlier`.
 fn search_rewritten(
     paths: &[&PathMatch],
     earlier: &[&PathMatch],
     starts: [&str; 2],
-    excluded: &[u8],
     steps: &mut usize,
 ) -> Result<Option<String>, Undecided> {
     let patterns = paths.iter().chain(earlier).map(|path| match path {
@@ -260,7 +249,7 @@ fn search_rewritten(
     let mut bytes: Vec<_> = (b'a'..=b'z').chain(b'!'..=b'~').collect();
     let mut classes = BTreeSet::new();
     bytes.retain(|byte| {
-        !excluded.contains(byte) && classes.insert(automaton.byte_classes().get(*byte))
+        !b"?#".contains(byte) && classes.insert(automaton.byte_classes().get(*byte))
     });
     let mut roots = [start; 2];
     for (state, text) in roots.iter_mut().zip(starts) {

@@ -11,6 +11,7 @@ mod memory;
 mod normalize;
 #[cfg(test)]
 mod tests;
+mod write;
 
 use regex_syntax::ast::parse::Parser;
 use regex_syntax::ast::{
@@ -21,6 +22,7 @@ use regex_syntax::ast::{
 use crate::violation::truncate;
 
 pub use memory::program_bytes;
+pub use write::{Counts, path_followed_by, simplify};
 
 /// Maximum pattern length, in bytes. The AST is hundreds of times larger than the pattern.
 const MAX_PATTERN_BYTES: usize = 8 * 1024;

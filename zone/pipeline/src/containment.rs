@@ -5,7 +5,6 @@
 
 mod candidate;
 mod part;
-mod regex;
 mod search;
 mod withhold;
 

@@ -111,7 +111,12 @@ fn weaker_credentials_do_not_open_protected_path() {
 
 #[test]
 fn separate_protected_paths_do_not_conflict_below_open_expression() {
-    for path in ["/shop", "~/shop/[a-z.]+", "~/[st]hop/.*", "~(?i)/shop/.*"] {
+    for path in [
+        "/shop",
+        "~/shop/[a-z.]+",
+        "~/[st]hop/.*",
+        r"~(?i)/shop/[\w-.]+",
+    ] {
         let mut zone = Zone::new("HTTPRoute");
         zone.write(r"route app a.com ~.*\.php");
         zone.write(&format!("route shop * {path}; {}", customers("shop")));
@@ -128,19 +133,23 @@ fn separate_protected_paths_do_not_conflict_below_open_expression() {
     }
 }
 
-/// A part has the expression of its match as a condition on the whole target.
+/// A copy of a match has one of two expressions as a condition on the path and the query.
 #[test]
-fn part_of_expression_does_not_take_protected_requests_by_their_query() {
-    let documents = [
-        r"route app a.com ~.*\.php",
-        "route shop * ~/[a-z]+(/shop/.*|[^a-z/].*/shop)",
-        &customers("shop"),
-        "route admin * =/x.php",
-        "policy staff admin",
-    ];
-    let mut zone = Zone::new("HTTPRoute");
-    zone.write(&documents.join("; "));
-    assert_ne!(zone.status("a.com/x.php?/shop"), 200);
+fn copy_of_expression_takes_only_paths_that_match_it() {
+    for files in [r".*\.pdf", r"/[\w-./]+\.pdf", r"\Q/admin\E.*\.pdf$"] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write("route admin a.com ~/admin/.*; policy staff edge files");
+        zone.write(&format!("route files * ~{files}; {}", customers("files")));
+        zone.expect("a.com/admin/users 403, a.com/admin/users?x=.pdf 403");
+
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&format!(
+            "route app a.com ~/[a-z]+/.*; route files * ~{files}; policy staff files"
+        ));
+        zone.expect("a.com/admin/a.pdf?x 403, a.com/admin/a.PDF 400, a.com/admin/a.pdf/ 400");
+        zone.expect("a.com/admin/users 200, a.com/admin/users?next=/a.pdf 200");
+        assert_eq!(zone.problems(), [""; 0], "{files}");
+    }
 }
 
 #[test]

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use torii_ir::{self as ir, Action, HttpMatch, HttpPolicies, PathMatch, Source, ValueMatch};
 use torii_render::{TypeUrl, XdsResource, trial};
+use torii_resource::re2;
 
-use super::{Fingerprint, regex};
+use super::Fingerprint;
 
 /// A node of the IR without what other resources add to it, so that Envoy's error about it concerns one
 /// owner.
@@ -178,7 +179,7 @@ pub(super) fn without_retries(route: &ir::Route) -> ir::Route {
 /// Returns what can take the place of a rejected route, narrowest first. The match itself may be the
 /// cause, and the requests of a protected route must then still not reach a weaker one.
 pub(super) fn stand_ins(route: &ir::Route) -> Vec<ir::Route> {
-    let exact = simplified(&route.matcher, regex::Counts::Keep);
+    let exact = simplified(&route.matcher, re2::Counts::Keep);
     let mut matchers = vec![exact.unwrap_or_else(|| route.matcher.clone())];
     let is_protected = *route.rule.policies != HttpPolicies::default()
         || matches!(route.rule.action, Action::Fail(_))
@@ -186,7 +187,7 @@ pub(super) fn stand_ins(route: &ir::Route) -> Vec<ir::Route> {
             .traffic()
             .is_some_and(|traffic| traffic.rate_limit.is_some());
     if is_protected {
-        matchers.extend(simplified(&route.matcher, regex::Counts::Drop));
+        matchers.extend(simplified(&route.matcher, re2::Counts::Drop));
         matchers.push(by_path(route.matcher.path.clone()));
         matchers.push(by_path(PathMatch::Prefix(String::new())));
     }
@@ -198,10 +199,10 @@ pub(super) fn stand_ins(route: &ir::Route) -> Vec<ir::Route> {
     matchers.into_iter().map(with_match).collect()
 }
 
-fn simplified(matcher: &HttpMatch, counts: regex::Counts) -> Option<HttpMatch> {
+fn simplified(matcher: &HttpMatch, counts: re2::Counts) -> Option<HttpMatch> {
     let mut matcher = matcher.clone();
     if let PathMatch::Regex(pattern) = &mut matcher.path {
-        *pattern = regex::simplify(pattern, counts)?;
+        *pattern = re2::simplify(pattern, counts)?;
     }
     let headers = matcher.headers.iter_mut().map(|header| &mut header.value);
     let query = matcher
@@ -210,8 +211,7 @@ fn simplified(matcher: &HttpMatch, counts: regex::Counts) -> Option<HttpMatch> {
         .map(|parameter| &mut parameter.value);
     for value in headers.chain(query) {
         if let ValueMatch::Regex(pattern) = value {
-            *value =
-                regex::simplify(pattern, counts).map_or(ValueMatch::Present, ValueMatch::Regex);
+            *value = re2::simplify(pattern, counts).map_or(ValueMatch::Present, ValueMatch::Regex);
         }
     }
     Some(matcher)

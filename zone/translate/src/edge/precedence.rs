@@ -12,14 +12,14 @@ use std::sync::Arc;
 use torii_ir::edge::AccessCheck;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Route, Source};
 use torii_protection::overlap::{
-    covers_path, has_path, has_target, implies_conditions, is_narrower, is_within, may_overlap,
-    may_share_path, may_share_target, wildcard_advice,
+    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap, may_share_path,
+    may_share_target, wildcard_advice,
 };
 use torii_status_proto::status::v1::Severity;
 
 use super::bypass::{backends, servers};
 use super::path_index::PathIndex;
-pub(super) use intersection::{path_condition, without_end_anchors};
+pub(super) use intersection::path_condition;
 
 /// How many rules one match is put before. Each time costs Envoy the memory of a route.
 const MAX_PARTS: usize = 4;
@@ -217,8 +217,13 @@ impl<'a> Search<'a> {
             return None;
         }
         self.parts += 1;
-        if is_too_complex || self.parts > MAX_PARTS || condition_bytes(rival) > MAX_CONDITION_BYTES
-        {
+        let is_too_large = self.parts > MAX_PARTS || condition_bytes(rival) > MAX_CONDITION_BYTES;
+        let part = if is_too_complex || is_too_large {
+            None
+        } else {
+            intersection::of(route, rival, steps)
+        };
+        let Some(part) = part else {
             self.parts = MAX_PARTS + 1;
             let reason = format!(
                 "answers 500 on host {}, because too many or too large rules without {} have precedence over it: give it the hostnames of those rules, or give them the policy",
@@ -226,8 +231,7 @@ impl<'a> Search<'a> {
             );
             self.report(Severity::Error, &route.source, reason.clone(), report);
             return Some(failing(route.clone(), reason));
-        }
-        let part = intersection::of(route, rival, steps);
+        };
         let lost = avoided_check(whole, route);
         if let Some(lost) = lost
             && !is_narrower(path, &whole.matcher.path, steps)
@@ -258,21 +262,8 @@ impl<'a> Search<'a> {
     /// Returns whether no request of the match meets the [`path_condition`] of `whole`.
     fn avoids_parts_of(&mut self, whole: &Route) -> bool {
         let paths = [&self.route.matcher.path, &whole.matcher.path];
-        // Without that condition, a part has all paths of the rule that it comes before.
-        let [own, Some(other)] = paths.map(intersection::header_pattern) else {
-            return false;
-        };
-        if !may_share_path(paths[0], paths[1]) {
-            return true;
-        }
-        if self.steps > MAX_STEPS {
-            return false;
-        }
-        if matches!(paths[1], ir::PathMatch::Regex(_)) {
-            // The condition for an expression can reach into the query.
-            return own.is_some_and(|own| !has_target([own, other], &mut self.steps));
-        }
-        !has_path(paths, &[], &mut self.steps)
+        !may_share_path(paths[0], paths[1])
+            || self.steps <= MAX_STEPS && !has_path(paths, &[], &mut self.steps)
     }
 
     fn report_other_namespace(&self, check: &Source, rival: &Route, report: &mut Diagnostics) {

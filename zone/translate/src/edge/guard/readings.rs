@@ -6,8 +6,7 @@ use regex_syntax::escape;
 use torii_ir::PathMatch;
 use torii_ir::edge::PathGuard;
 use torii_protection::overlap::common_segments;
-
-use crate::edge::precedence::without_end_anchors;
+use torii_resource::re2;
 
 /// Deeper segments of a protected path are not compared. Each adds about 35 instructions to an expression.
 pub(super) const MAX_SEGMENTS: usize = 16;
@@ -103,10 +102,8 @@ impl ProtectedPaths {
 pub(super) fn in_any_case(path: &PathMatch) -> Option<String> {
     let (text, end) = match path {
         PathMatch::Regex(pattern) => {
-            return Some(match without_end_anchors(pattern) {
-                Some(open) => format!("(?i)(?:{open})/?"),
-                None => format!("(?i){pattern}"),
-            });
+            let with_slash = re2::path_followed_by(pattern, "/?");
+            return Some(format!("(?i){}", with_slash.as_ref().unwrap_or(pattern)));
         }
         PathMatch::Exact(text) => (text, format!("{PARAMETERS}(?:{SEPARATOR})?")),
         PathMatch::Prefix(text) => (text, ANYTHING_BELOW.to_owned()),

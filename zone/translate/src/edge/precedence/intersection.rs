@@ -1,14 +1,14 @@
 //! Builds the route for the requests that two routes both match.
 
-use regex_syntax::ast::parse::Parser;
-use regex_syntax::ast::{AssertionKind, Ast, Span};
 use regex_syntax::escape;
 use torii_ir::{HeaderMatch, PathMatch, PathRewrite, Route, ValueMatch};
 use torii_protection::overlap::is_within;
+use torii_resource::re2;
 
-/// Returns `route` with the conditions of `other` too. It matches no request that `other` does not. If both
-/// have a regular expression, it may match more than `route`. Adds its cost to `steps`.
-pub(super) fn of(route: &Route, other: &Route, steps: &mut usize) -> Route {
+const ANY_QUERY: &str = r"(?:\?.*)?";
+
+/// Returns `route` with the conditions of `other` too, or `None` if they cannot be written. Adds its cost to `steps`.
+pub(super) fn of(route: &Route, other: &Route, steps: &mut usize) -> Option<Route> {
     let mut part = route.clone();
     let matcher = &mut part.matcher;
     matcher.method = matcher.method.or(other.matcher.method);
@@ -25,10 +25,9 @@ pub(super) fn of(route: &Route, other: &Route, steps: &mut usize) -> Route {
     let path = &route.matcher.path;
     let other_path = &other.matcher.path;
     if is_within(path, other_path, steps) {
-        return part;
+        return Some(part);
     }
-    // A route has one path, so the second is a condition on the header. That includes the query, into which
-    // an expression can reach.
+    // A route has one path, so the second is a condition on the header.
     let second = if matches!(other_path, PathMatch::Regex(_)) {
         matcher.path = other_path.clone();
         part.rewrite = rewrite_without_prefix(route);
@@ -36,15 +35,21 @@ pub(super) fn of(route: &Route, other: &Route, steps: &mut usize) -> Route {
     } else {
         other_path
     };
-    matcher.headers.extend(path_condition(second));
-    part
+    matcher.headers.push(path_condition(second)?);
+    Some(part)
 }
 
-/// Returns a condition that all requests for the paths of a match meet.
+/// Returns the condition that a request is for a path of a match, with any query. Returns `None` if an expression
+/// cannot be rewritten.
 pub(crate) fn path_condition(path: &PathMatch) -> Option<HeaderMatch> {
+    let pattern = match path {
+        PathMatch::Exact(path) => escape(path) + ANY_QUERY,
+        PathMatch::Prefix(path) => format!("{}(?:[/?].*)?", escape(path)),
+        PathMatch::Regex(pattern) => re2::path_followed_by(pattern, ANY_QUERY)?,
+    };
     Some(HeaderMatch {
         name: ":path".to_owned(),
-        value: ValueMatch::Regex(header_pattern(path)?),
+        value: ValueMatch::Regex(pattern),
     })
 }
 
@@ -66,47 +71,4 @@ fn rewrite_without_prefix(route: &Route) -> Option<PathRewrite> {
             substitution: replacement.replace('\\', r"\\"),
         }
     })
-}
-
-/// Returns an expression that matches at least the paths of a match, with any query.
-pub(super) fn header_pattern(path: &PathMatch) -> Option<String> {
-    Some(match path {
-        PathMatch::Exact(path) => format!(r"{}(?:\?.*)?", escape(path)),
-        PathMatch::Prefix(path) => format!("{}(?:[/?].*)?", escape(path)),
-        PathMatch::Regex(pattern) => format!(r"(?:{})(?:\?.*)?", without_end_anchors(pattern)?),
-    })
-}
-
-/// Returns an expression that more text can follow, or `None` for syntax that only RE2 has.
-pub(crate) fn without_end_anchors(pattern: &str) -> Option<String> {
-    let mut anchors = Vec::new();
-    find_end_anchors(&Parser::new().parse(pattern).ok()?, &mut anchors);
-    let mut result = pattern.to_owned();
-    for span in anchors.iter().rev() {
-        result.replace_range(span.start.offset..span.end.offset, "(?:)");
-    }
-    Some(result)
-}
-
-/// The parser limits the depth.
-fn find_end_anchors(ast: &Ast, found: &mut Vec<Span>) {
-    let children = match ast {
-        Ast::Assertion(assertion) => {
-            if matches!(
-                assertion.kind,
-                AssertionKind::EndLine | AssertionKind::EndText
-            ) {
-                found.push(assertion.span);
-            }
-            return;
-        }
-        Ast::Repetition(repetition) => std::slice::from_ref(&*repetition.ast),
-        Ast::Group(group) => std::slice::from_ref(&*group.ast),
-        Ast::Alternation(alternation) => &alternation.asts,
-        Ast::Concat(concatenation) => &concatenation.asts,
-        _ => return,
-    };
-    for child in children {
-        find_end_anchors(child, found);
-    }
 }
