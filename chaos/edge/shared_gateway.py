@@ -42,6 +42,8 @@ class Observation:
     # The requests that lacked a key, or that a rule has refused by itself.
     refused: set
     openings: list
+    # The requests that got 500 without a conflict of two policies.
+    failed: list
     # The hosts and ports on which status says that the policy of each rule is bypassed.
     ways: dict
 
@@ -67,15 +69,21 @@ class Report:
     harmless_edits: int = 0
     # One entry for each state of a site that has any.
     silent_openings: list = dataclasses.field(default_factory=list)
+    false_conflicts: list = dataclasses.field(default_factory=list)
     false_alarms: list = dataclasses.field(default_factory=list)
 
     def counts(self):
-        return vars(self) | {"silent_openings": len(self.silent_openings), "false_alarms": len(self.false_alarms) / max(self.harmless_edits, 1)}
+        return vars(self) | {
+            "silent_openings": len(self.silent_openings),
+            "false_conflicts": len(self.false_conflicts),
+            "false_alarms": len(self.false_alarms) / max(self.harmless_edits, 1),
+        }
 
     def check(self):
         counts = self.counts()
         assert self.delivered_requests, "no request has reached a backend"
-        assert not self.silent_openings and counts["false_alarms"] <= MAX_FALSE_ALARMS, "\n".join([str(counts), *self.silent_openings, *self.false_alarms])
+        failures = [*self.silent_openings, *self.false_conflicts]
+        assert not failures and counts["false_alarms"] <= MAX_FALSE_ALARMS, "\n".join([str(counts), *failures, *self.false_alarms])
 
 
 class SharedGateway(abc.ABC):
@@ -149,7 +157,7 @@ class SharedGateway(abc.ABC):
         return {"host": host, "port": slot.port(listener), "tls": listener == "https", "source": self.source}
 
     def observe(self, site, rules, problems):
-        deliveries, refused, ways = {}, set(), {}
+        deliveries, refused, failed, ways = {}, set(), [], {}
         for (host, listener), requests in itertools.groupby(sites.requests(site.rules), lambda sent: (sent.host, sent.listener)):
             connection = None
             for sent in requests:
@@ -161,6 +169,8 @@ class SharedGateway(abc.ABC):
                     deliveries[sent] = tuple(response.headers[name] for name in (sites.RULE_HEADER, "x-received", "x-page"))
                 elif response.status in (401, 403):
                     refused.add(sent)
+                elif response.status == 500 and not sites.is_conflict(rules, sent):
+                    failed.append(sent)
                 if not connection.http.sock:
                     connection = None
             if connection:
@@ -168,7 +178,7 @@ class SharedGateway(abc.ABC):
         for text in map(json.dumps, problems):
             if (way := BYPASS.search(text)) and (name := re.search(rf"(site-{site.seed}-(?:route-\d|added))-(?:staff|customer)", text)):
                 ways.setdefault(name[1], []).append((way[1], int(way[2])))
-        return Observation(set(deliveries), refused, list(sites.openings(rules, deliveries)), ways)
+        return Observation(set(deliveries), refused, list(sites.openings(rules, deliveries)), failed, ways)
 
     def observe_all(self, round_sites, rules):
         problems = self.settle()
@@ -201,6 +211,8 @@ class SharedGateway(abc.ABC):
                 report.delivered_requests += len(seen.delivered)
                 if text := next(seen.silent_openings(site.slot), None):
                     report.silent_openings.append(f"seed {site.seed}{state}: {text} among {rules}")
+                if seen.failed:
+                    report.false_conflicts.append(f"seed {site.seed}{state}: {seen.failed[0]} gets 500 among {rules}")
             if after.is_harmless_after(before):
                 report.harmless_edits += 1
                 if refusal or after.has_needless_warning_after(before):

@@ -18,7 +18,8 @@ HOSTS = ("shop.example.com", "www.example.com", "blog.example.com", "other.test"
 LISTENERS = {"http": 8000, "https": 8400}
 BACKENDS = ("nginx", "express")
 PATHS = (
-    *("/", "/page", "/page.php", "/page.json", "/old", "/old/admin", "/old/users.php", "/old/users.json", "/shop/users.php"),
+    *("/", "/page", "/page.php", "/page.json", "/old", "/old/admin", "/old/users.php", "/old/users.json"),
+    *("/shop", "/shop/users.php", "/store/users", "/store/users.php"),
     *("/admin", "/admin/users", "/admin/users.php", "/admin/users.json"),
     *("/admin/help", "/admin/help/faq", "/admin/help/faq.php", "/admin/help/faq.json"),
 )
@@ -35,9 +36,13 @@ SPELLINGS = {
 }
 # A path is a prefix unless it starts with = or ~.
 MATCHES = ("/", "/", "/admin", "/admin", "/admin/help", "=/admin/users", r"~.*\.php", r"~/.*\.json$", "~/admin(/.*)?", "/old")
+# No request matches two of them.
+SEPARATE_MATCHES = ("/admin", "/old", "~/(shop|store)(/.*)?", "=/page.php")
 # What a rule asks of the parameter `action`. A value that starts with ~ is an expression.
 ACTIONS = ("delete", "view", "~del.*", "~d%65lete")
 QUERIES = ("?action=delete", "?action=d%65lete", "?action=view", "?action=view&action=delete", "?action=delete&action=view")
+# Each query ends like a path of another match.
+MISLEADING_TARGETS = (("/admin/users", "?next=/page.php"), ("/admin/users.php", "?next=/page.json"), ("/page.json", "?next=/page.php"))
 KEYS = {"customer": "customer-key", "staff": "staff-key"}
 RULE_HEADER = "x-rule"
 
@@ -153,10 +158,21 @@ def random_site(random, prefix):
     """Returns rules of which the first is protected."""
     main = random.choice(BACKENDS)
     rules = [random_rule(random, f"{prefix}-route-{number}", main) for number in range(random.randint(2, 5))]
+    if random.random() < 0.1:
+        return separate_rules(random, prefix, main)
     # A site with conditions needs over four times as many requests.
     if random.random() < 0.2:
         rules = [dataclasses.replace(rule, action=random.choice([None, *ACTIONS])) for rule in rules]
     return [dataclasses.replace(rules[0], level="staff", service=rules[0].service or main), *rules[1:]]
+
+
+def separate_rules(random, prefix, main):
+    """Returns protected rules that share no request, and an open expression that overlaps each and has precedence."""
+    paths = random.sample(SEPARATE_MATCHES, random.randint(2, len(SEPARATE_MATCHES)))
+    rules = []
+    for number, (path, level) in enumerate(zip(paths, itertools.cycle(["staff", "customer"]))):
+        rules.append(Rule(f"{prefix}-route-{number}", path, service=main, level=level, has_filter=random.random() < 0.3))
+    return [*rules, Rule(f"{prefix}-route-{len(rules)}", r"~.*\.php", hostnames=HOSTS[:2], service=main)]
 
 
 def random_edit(random, rules, prefix):
@@ -181,7 +197,7 @@ class Request:
 
 def requests(rules):
     """Returns the requests for a site, in the order of their hosts and listeners."""
-    targets = [(path, "") for path in [*PATHS, *SPELLINGS]]
+    targets = [(path, "") for path in [*PATHS, *SPELLINGS]] + list(MISLEADING_TARGETS)
     if any(rule.action for rule in rules):
         targets += itertools.product(PATHS, QUERIES)
     combinations = itertools.product(HOSTS, LISTENERS, targets, [None, *KEYS])
@@ -227,6 +243,16 @@ def openings(rules, deliveries):
             yield request, protected, True
         elif not all(is_open(protected, reading, action) for reading in readings for action in guarded):
             yield request, protected, False
+
+
+def is_conflict(rules, request):
+    """Returns whether rules with different keys match a request. Only then may the gateway answer it with 500."""
+    levels = set()
+    for rule in rules:
+        is_matched = rule.serves(request.host, request.listener) and rule.matches_path(request.path)
+        if rule.level and is_matched and any(map(rule.matches_action, actions(request.query))):
+            levels.add(rule.level)
+    return len(levels) > 1
 
 
 def is_open_on_purpose(protected, path, served):
