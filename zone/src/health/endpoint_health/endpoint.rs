@@ -181,6 +181,10 @@ impl EndpointHealth {
                 predates(changes.request) || idle.is_some_and(|idle| idle > FAILED_REQUEST_TTL)
             }
         };
+        // A check that still fails shows that no change has helped.
+        if is_outdated && let Some(checks) = self.health_check_failure() {
+            return Some(checks);
+        }
         Some(UnhealthyReason {
             is_outdated,
             ..reason
