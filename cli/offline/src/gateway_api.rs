@@ -18,8 +18,8 @@ use torii_resource::meta::label as common;
 use torii_resource::{Kind as _, Resource};
 use torii_status_proto::status::v1::Severity;
 
-/// The address of a generated proxy, from a range for documentation (RFC 5737).
-const ADDRESS: &str = "192.0.2.1";
+/// The address of a generated proxy. As under `torii run`, it allows backends on the proxy's own host.
+const ADDRESS: &str = "127.0.0.1";
 
 /// Adds a proxy for each Gateway that has none, and the names and labels that the objects would have in a zone.
 pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {

@@ -179,3 +179,22 @@ fn insight_resources_are_skipped_with_warning() {
         "{warnings}"
     );
 }
+
+#[test]
+fn gateway_without_dataplane_may_have_backend_on_its_host() {
+    let input = "
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: edge, namespace: shop}
+spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: app, namespace: shop}
+spec:
+  parentRefs: [{name: edge}]
+  rules: [{backendRefs: [{group: torii.io, kind: Host, name: localhost, port: 3000}]}]
+";
+    let output = translate(&["-f", "-", "--gateway", "shop/edge"], input);
+    assert_eq!((output.status.code(), &*stderr(&output)), (Some(0), ""));
+}
