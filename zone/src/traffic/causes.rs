@@ -44,7 +44,7 @@ pub(super) const fn describe(cause: FailureCause) -> (&'static str, &'static str
         ),
         Cause::TlsHandshake => (
             "the TLS handshake with the backend fails",
-            "Check that the port serves TLS, and whether it needs a client certificate",
+            "Check that the port serves TLS 1.3, or 1.2 with ECDHE and AES-GCM or ChaCha20, and whether it needs a client certificate",
         ),
         Cause::InvalidResponse => (
             "the backend's response is not valid HTTP",
