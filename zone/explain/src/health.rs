@@ -4,6 +4,7 @@ use torii_api_types::explain::{LocalReply, ResponseSource, host_and_port};
 use torii_ir::{self as ir, HealthAnswer, HealthCondition};
 
 use crate::headers::Headers;
+use crate::observations::Destination;
 use crate::query;
 
 /// A request to a health endpoint.
@@ -32,13 +33,14 @@ impl<'a> HealthCheck<'a> {
     pub(crate) fn reply(
         self,
         gateway: &ir::Gateway,
-        fails: impl Fn(&str, &ir::Endpoint) -> bool,
+        fails: impl Fn(Destination<'_>, &ir::Endpoint) -> bool,
     ) -> LocalReply {
         let answer = self
             .endpoint
             .answer(self.condition, gateway, |name, endpoint| {
                 let cluster = gateway.clusters.get(name);
-                cluster.is_some_and(|cluster| fails(&cluster.service, endpoint))
+                cluster
+                    .is_some_and(|cluster| fails(Destination::of_cluster(name, cluster), endpoint))
             });
         let (status, cause) = match answer {
             HealthAnswer::Healthy => {

@@ -48,7 +48,7 @@ mod truncate;
 mod view;
 
 pub use backend::failover_zone;
-pub use observations::{EndpointFailure, Observations, PassedOver, RouteFailure};
+pub use observations::{Destination, EndpointFailure, Observations, PassedOver, RouteFailure};
 pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
 pub use outcome::{Evaluation, RuleId, backend_name, evaluate_request, rules};
 pub use replay::{Sample, lockouts, replay, sampled_routes};

@@ -8,15 +8,34 @@ use torii_resource::ResourceKey;
 use crate::gateway::Reached;
 use crate::{backend, certificate};
 
-/// Returns why the proxy's traffic to an endpoint of the named service fails, if it does.
-pub type EndpointFailure<'a> = &'a dyn Fn(&str, &ir::Endpoint) -> Option<String>;
+/// What a proxy sends traffic to.
+#[derive(Clone, Copy, Debug)]
+pub struct Destination<'a> {
+    /// The name of the service.
+    pub service: &'a str,
+    /// The name of one of its clusters, which can have different health checks. `None` stands for any.
+    pub cluster: Option<&'a str>,
+}
+
+impl<'a> Destination<'a> {
+    /// Returns the destination of the cluster with this name.
+    pub fn of_cluster(name: &'a str, cluster: &'a ir::Cluster) -> Self {
+        Self {
+            service: &cluster.service,
+            cluster: Some(name),
+        }
+    }
+}
+
+/// Returns why the proxy's traffic to an endpoint fails, if it does.
+pub type EndpointFailure<'a> = &'a dyn Fn(Destination<'_>, &ir::Endpoint) -> Option<String>;
 
 /// Takes the stored keys of a gateway and a route, and returns the reason of the route's
 /// `RequestsFailing` problem on that gateway, if it has one.
 pub type RouteFailure<'a> = &'a dyn Fn(&ResourceKey, &ResourceKey) -> Option<String>;
 
-/// Returns whether failover passes over an endpoint of the service with this name.
-pub type PassedOver<'a> = &'a dyn Fn(&str, &ir::Endpoint) -> bool;
+/// Returns whether failover passes over an endpoint.
+pub type PassedOver<'a> = &'a dyn Fn(Destination<'_>, &ir::Endpoint) -> bool;
 
 /// What is known about a proxy beyond its IR. By default, nothing is.
 #[derive(Default)]
@@ -50,9 +69,7 @@ impl Observations<'_> {
         outcome: &mut RequestOutcome,
     ) {
         if let Some((health, failure)) = reached.health.zip(self.endpoint_failure) {
-            let reply = health.reply(gateway, |service, endpoint| {
-                failure(service, endpoint).is_some()
-            });
+            let reply = health.reply(gateway, |to, endpoint| failure(to, endpoint).is_some());
             *outcome = RequestOutcome::Answered(reply);
         }
         if self.assumes_endpoints
@@ -70,18 +87,19 @@ impl Observations<'_> {
                 continue;
             };
             if trace.problem.is_none() {
+                let to = Destination::of_cluster(name, cluster);
                 let in_mesh = gateway.endpoints.get(name).map(|endpoints| &**endpoints);
                 let endpoints = backend::endpoints(cluster, in_mesh);
                 let reason = self
                     .error(&backend.source)
-                    .or_else(|| self.backend_failure(&cluster.service, endpoints));
+                    .or_else(|| self.backend_failure(to, endpoints));
                 trace.problem = reason.map(BackendProblem::new);
                 if let Some(failure) = self.endpoint_failure {
                     let fails = |endpoint: &ir::Endpoint| {
-                        failure(&cluster.service, endpoint).is_some()
-                            && self.is_passed_over.is_none_or(|is_passed_over| {
-                                is_passed_over(&cluster.service, endpoint)
-                            })
+                        failure(to, endpoint).is_some()
+                            && self
+                                .is_passed_over
+                                .is_none_or(|is_passed_over| is_passed_over(to, endpoint))
                     };
                     trace.zone = backend::failover_zone(cluster, in_mesh, fails);
                 }
@@ -165,11 +183,11 @@ impl Observations<'_> {
     /// Returns why the last of these endpoints fails, if all of them do.
     pub(crate) fn backend_failure<'a>(
         &self,
-        service: &str,
+        to: Destination<'_>,
         endpoints: impl Iterator<Item = &'a ir::Endpoint>,
     ) -> Option<String> {
         let failure = self.endpoint_failure?;
-        let failures = endpoints.map(|endpoint| failure(service, endpoint));
+        let failures = endpoints.map(|endpoint| failure(to, endpoint));
         failures.collect::<Option<Vec<_>>>()?.pop()
     }
 }

@@ -107,13 +107,13 @@ impl ProxyQueryHandler {
                     .filter(|rejection| !rejection.is_served_without_logs)
                     .map(|rejection| (rejection.resource, rejection.message))
                     .collect(),
-                endpoint_failure: Some(&|service, endpoint| {
+                endpoint_failure: Some(&|to, endpoint| {
                     sidecar_failure(&statuses, endpoint)
-                        .or_else(|| backends.endpoint_failure(id, service, endpoint))
+                        .or_else(|| backends.endpoint_failure(id, to, endpoint))
                 }),
-                is_passed_over: Some(&|service, endpoint| {
+                is_passed_over: Some(&|to, endpoint| {
                     sidecar_failure(&statuses, endpoint).is_some()
-                        || backends.is_passed_over(id, service, endpoint)
+                        || backends.is_passed_over(id, to, endpoint)
                 }),
                 route_failure: Some(&|gateway, route| backends.rule_failure(gateway, route, None)),
             };
@@ -162,9 +162,9 @@ impl ProxyQueryHandler {
             let id = &context.view.proxy.id;
             let observed = Observations {
                 proxy_failure: proxy_failure(id, &statuses.get(id).unwrap_or_default()),
-                endpoint_failure: Some(&|service, endpoint| {
+                endpoint_failure: Some(&|to, endpoint| {
                     sidecar_failure(&statuses, endpoint)
-                        .or_else(|| backends.endpoint_failure(id, service, endpoint))
+                        .or_else(|| backends.endpoint_failure(id, to, endpoint))
                 }),
                 ..Observations::default()
             };

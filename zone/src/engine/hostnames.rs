@@ -90,13 +90,10 @@ impl Engine {
                     // The other zone gets no requests, so it is of no use.
                     return true;
                 }
-                gateway.clusters.get(cluster).is_some_and(|cluster| {
+                gateway.clusters.get(cluster).is_some_and(|found| {
+                    let to = torii_explain::Destination::of_cluster(cluster, found);
                     let mut all = proxies.iter();
-                    all.any(|id| {
-                        backends
-                            .endpoint_failure(id, &cluster.service, endpoint)
-                            .is_some()
-                    })
+                    all.any(|id| backends.endpoint_failure(id, to, endpoint).is_some())
                 })
             };
             let rule_failure = |route: &ir::RouteId| {

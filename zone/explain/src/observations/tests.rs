@@ -6,7 +6,7 @@ use torii_pipeline::render_gateway;
 use torii_resource::ResourceKey;
 
 use crate::tests::resource;
-use crate::{Observations, explain, explain_observed};
+use crate::{Destination, Observations, explain, explain_observed};
 
 const RESOURCES: [&str; 4] = [
     "{type: Dataplane, name: gw, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: gw}}}}",
@@ -135,7 +135,7 @@ fn denied_backend_names_traffic_permission() {
 #[test]
 fn backend_fails_only_if_all_endpoints_do() {
     for (prefix, failure) in [("127.0.1.1", None), ("127.", Some("unreachable"))] {
-        let fails = |_: &str, endpoint: &Endpoint| {
+        let fails = |_: Destination<'_>, endpoint: &Endpoint| {
             let is_down = endpoint.host.starts_with(prefix);
             is_down.then(|| "unreachable".to_owned())
         };

@@ -11,7 +11,7 @@ use torii_translate::upstream::resolve;
 
 use super::{OutboundContext, access};
 use crate::backend;
-use crate::observations::Observations;
+use crate::observations::{Destination, Observations};
 
 /// One of the destinations of a request.
 #[derive(Clone, Copy)]
@@ -100,7 +100,11 @@ pub(super) fn trace_endpoints(
         .then(|| access::verdict(context, upstreams, &endpoints, http))
         .flatten();
     let denial = verdict.and_then(|verdict| verdict.map(|note| notes.push(note)).err());
-    let failure = || observed.backend_failure(share.service(), endpoints.iter().copied());
+    let to = Destination {
+        service: share.service(),
+        cluster: None,
+    };
+    let failure = || observed.backend_failure(to, endpoints.iter().copied());
     let problem = reason
         .map(problem)
         .or(denial)

@@ -78,6 +78,11 @@ impl UnhealthyReason {
     pub(crate) fn fails_requests(self) -> bool {
         self.kind == FailureKind::Requests
     }
+
+    /// Returns whether only health checks show that the endpoint fails.
+    pub(super) fn fails_checks(self) -> bool {
+        self.kind == FailureKind::HealthChecks
+    }
 }
 
 impl fmt::Display for UnhealthyReason {

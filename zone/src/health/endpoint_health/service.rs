@@ -56,6 +56,8 @@ pub(crate) struct DegradedService {
     total: usize,
     /// The proxies that report an unhealthy endpoint, each with the instances that fail now.
     failing: BTreeMap<ProxyId, BTreeSet<InstanceId>>,
+    /// For those of them that fail only health checks, the clusters that have these checks.
+    checking_clusters: BTreeMap<(ProxyId, InstanceId), BTreeSet<String>>,
     /// Instances that fail for every client, because their own sidecars report it.
     down_for_all: BTreeSet<InstanceId>,
     /// Instances that a proxy avoids, because they fail its checks or connections.
@@ -155,6 +157,7 @@ fn summarize_service(
     let mut unhealthy = BTreeSet::new();
     let mut down_for_all = BTreeSet::new();
     let mut failing: BTreeMap<ProxyId, BTreeSet<InstanceId>> = BTreeMap::new();
+    let mut checking_clusters: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     let mut avoided = BTreeSet::new();
     for (endpoint, instance) in all {
         let id = instance_id(
@@ -165,6 +168,10 @@ fn summarize_service(
         let instances = failing.entry(endpoint.proxy.clone()).or_default();
         if !endpoint.reason.is_outdated {
             instances.insert(id.clone());
+            if !endpoint.clusters.is_empty() {
+                let clusters = checking_clusters.entry((endpoint.proxy.clone(), id.clone()));
+                clusters.or_default().extend(endpoint.clusters.clone());
+            }
             if !endpoint.reason.fails_requests() {
                 avoided.insert(id.clone());
             }
@@ -200,6 +207,7 @@ fn summarize_service(
         unhealthy: unhealthy.len(),
         total: instance.endpoint_count,
         failing,
+        checking_clusters,
         down_for_all,
         avoided,
     })
@@ -219,8 +227,14 @@ impl DegradedService {
             .map(|(proxy, _)| proxy)
     }
 
-    /// Returns whether the traffic that `proxy` sends to an endpoint of this service fails.
-    pub(super) fn fails(&self, proxy: &ProxyId, endpoint: &Endpoint) -> bool {
+    /// Returns whether the traffic that `proxy` sends to an endpoint of this service fails. Without a `cluster`, any
+    /// counts.
+    pub(super) fn fails(
+        &self,
+        proxy: &ProxyId,
+        cluster: Option<&str>,
+        endpoint: &Endpoint,
+    ) -> bool {
         let resource = &endpoint.source.resource;
         if resource.kind == kinds::ZoneEgress::DESCRIPTOR.name {
             let egress = ProxyId::egress(&resource.name);
@@ -228,8 +242,16 @@ impl DegradedService {
         }
         let instance = instance_id(resource.key(), endpoint.host.parse().ok(), endpoint.port);
         let reported = self.failing.get(proxy);
-        self.down_for_all.contains(&instance)
-            || reported.is_some_and(|failing| failing.contains(&instance))
+        if self.down_for_all.contains(&instance) {
+            return true;
+        }
+        if !reported.is_some_and(|failing| failing.contains(&instance)) {
+            return false;
+        }
+        let checking = self.checking_clusters.get(&(proxy.clone(), instance));
+        checking
+            .zip(cluster)
+            .is_none_or(|(all, name)| all.contains(name))
     }
 
     /// Returns whether proxies send the traffic of an endpoint of this service elsewhere if they can.

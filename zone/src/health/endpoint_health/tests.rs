@@ -11,7 +11,7 @@ use torii_proto::envoy::config::endpoint::v3::{
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey};
 use torii_status_proto::status::v1::{Problem, Severity};
-use torii_status_proto::traffic::v1::LoadReport;
+use torii_status_proto::traffic::v1::{EndpointLoad, LoadReport};
 
 use super::{EndpointHealthTracker, add_outbound_health, degraded_services};
 use crate::testing::id;
@@ -153,6 +153,53 @@ fn failed_connections_are_no_outage_once_a_backend_policy_has_changed() {
         assert_eq!(severity(), Severity::Error);
         tracker.record_changes([ResourceKey::new(kind, "", "shop.ns")].iter(), at(2));
         assert_eq!(severity(), Severity::Warning, "{kind}");
+    }
+}
+
+/// Adds that the first endpoint of [`SHOP`] fails its health check.
+fn with_failed_check(mut report: LoadReport) -> LoadReport {
+    let load = EndpointLoad {
+        failed_health_check: true,
+        ..EndpointLoad::default()
+    };
+    report.add(SHOP, "10.0.0.1:80".parse().unwrap(), load);
+    report
+}
+
+#[test]
+fn failing_check_outlasts_change_that_follows_failed_connections() {
+    let tracker = EndpointHealthTracker::default();
+    let stream = tracker.open(&id("gw-1"));
+    let dead = [cluster(SHOP, &[("10.0.0.1", 80, 0, 5)])];
+    stream.report(&with_failed_check(LoadReport::from_envoy(&dead)), at(1));
+    let policy = ResourceKey::new("BackendTLSPolicy", "", "shop.ns");
+    tracker.record_changes([policy].iter(), at(2));
+    let found = &tracker.unhealthy()[0];
+    assert!(
+        !found.reason.is_outdated && found.clusters.is_empty(),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn failing_check_concerns_only_its_cluster() {
+    let tracker = EndpointHealthTracker::default();
+    let stream = tracker.open(&id("gw-1"));
+    let other = "shop-fedcba9876543210";
+    let endpoint = torii_ir::Endpoint {
+        host: "10.0.0.1".to_owned(),
+        port: 80,
+        weight: 1,
+        tags: torii_core::CompactMap::default(),
+        source: torii_ir::ResourceRef::of::<torii_resource::kinds::Dataplane>("default", "shop-1")
+            .field("networking"),
+    };
+    for (sent, failed, expected) in [(5, 0, [true, false]), (0, 5, [true, true])] {
+        let load = [cluster(other, &[("10.0.0.1", 80, sent, failed)])];
+        stream.report(&with_failed_check(LoadReport::from_envoy(&load)), at(1));
+        let (degraded, _) = degraded_services(tracker.unhealthy(), &default_index());
+        let fails = |name| degraded[0].fails(&id("gw-1"), Some(name), &endpoint);
+        assert_eq!([SHOP, other].map(fails), expected);
     }
 }
 

@@ -52,6 +52,8 @@ pub(crate) struct UnhealthyEndpoint {
     pub(crate) reason: UnhealthyReason,
     /// A healthy address with the same service and port that has had traffic more recently.
     pub(crate) successor: Option<SocketAddr>,
+    /// The clusters in which it fails, if only their health checks show that. Empty for all clusters.
+    pub(crate) clusters: BTreeSet<String>,
 }
 
 /// Endpoint health as reported by all proxies. Clones share the same state.
@@ -76,6 +78,8 @@ struct ProxyEndpoints {
     stream_id: u64,
     endpoints: BTreeMap<EndpointKey, EndpointHealth>,
     unhealthy: BTreeMap<EndpointKey, (UnhealthyReason, Option<SocketAddr>)>,
+    /// For each endpoint that fails only health checks, the clusters that have them. Each rule can have its own check.
+    failed_checks: BTreeMap<EndpointKey, BTreeSet<String>>,
     /// When the previous report arrived.
     reported_at: Timestamp,
     changes: LastChanges,
@@ -256,18 +260,20 @@ impl EndpointHealthTracker {
     /// Returns all endpoints that any proxy reports as unhealthy.
     pub(crate) fn unhealthy(&self) -> Vec<UnhealthyEndpoint> {
         let state = self.lock();
-        let all = state.proxies.iter().flat_map(|(proxy, reported)| {
-            reported
-                .unhealthy
-                .iter()
-                .map(|(key, (reason, successor))| UnhealthyEndpoint {
+        let mut all = Vec::new();
+        for (proxy, reported) in &state.proxies {
+            for (key, (reason, successor)) in &reported.unhealthy {
+                let clusters = reported.failed_checks.get(key).cloned().unwrap_or_default();
+                all.push(UnhealthyEndpoint {
                     proxy: proxy.clone(),
                     key: key.clone(),
                     reason: *reason,
                     successor: *successor,
-                })
-        });
-        all.collect()
+                    clusters,
+                });
+            }
+        }
+        all
     }
 
     /// Drops an endpoint that no longer exists.
@@ -360,18 +366,23 @@ impl ReportObserver {
             services.contains(&*key.service) && (recent || endpoint.unhealthy_reason().is_some())
         });
         let mut all: BTreeMap<EndpointKey, EndpointLoad> = BTreeMap::new();
+        let mut failed_checks: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (name, cluster) in &load.clusters {
             // The probe cluster of a rule with one backend checks that backend's endpoints.
-            let service = service_of_cluster(name.trim_start_matches(PROBE_PREFIX));
+            let name = name.trim_start_matches(PROBE_PREFIX);
             for (address, counts) in &cluster.endpoints {
-                if let Ok(address) = address.parse() {
-                    all.entry(EndpointKey {
-                        service: service.to_owned(),
-                        address,
-                    })
-                    .or_default()
-                    .add(*counts);
+                let Ok(address) = address.parse() else {
+                    continue;
+                };
+                let key = EndpointKey {
+                    service: service_of_cluster(name).to_owned(),
+                    address,
+                };
+                if counts.failed_health_check && failed_checks.len() < MAX_ENDPOINTS_PER_PROXY {
+                    let clusters = failed_checks.entry(key.clone()).or_default();
+                    clusters.insert(name.to_owned());
                 }
+                all.entry(key).or_default().add(*counts);
             }
         }
         let start = std::mem::replace(&mut reported.reported_at, now);
@@ -392,7 +403,15 @@ impl ReportObserver {
                     .record(counts, start, now);
             }
         }
-        reported.update_unhealthy(now)
+        // Failed connections concern all clusters.
+        failed_checks.retain(|key, _| {
+            let endpoint = reported.endpoints.get(key);
+            let reason = endpoint.and_then(EndpointHealth::unhealthy_reason);
+            reason.is_some_and(UnhealthyReason::fails_checks)
+        });
+        let has_other_checks = failed_checks != reported.failed_checks;
+        reported.failed_checks = failed_checks;
+        reported.update_unhealthy(now) || has_other_checks
     }
 
     /// Discards the stream's state. Returns whether status may have changed.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::explain::{BackendProblem, BackendTrace};
 use torii_api_types::status::{ProblemCode, wire_name};
+use torii_explain::Destination;
 use torii_index::{FaultScope, ProxyId};
 use torii_ir::{self as ir, Endpoint};
 use torii_resource::ResourceKey;
@@ -56,9 +57,10 @@ impl BackendHealth {
         !self.services.is_empty() || !self.lookups.proxies.is_empty()
     }
 
-    fn endpoint(&self, proxy: &ProxyId, service: &str, endpoint: &Endpoint) -> Verdict<'_> {
+    fn endpoint(&self, proxy: &ProxyId, to: Destination<'_>, endpoint: &Endpoint) -> Verdict<'_> {
+        let Destination { service, cluster } = to;
         let degraded = self.service(&proxy.mesh, service);
-        let failing = degraded.filter(|degraded| degraded.fails(proxy, endpoint));
+        let failing = degraded.filter(|degraded| degraded.fails(proxy, cluster, endpoint));
         match (self.lookups.find(proxy, service, endpoint), failing) {
             (Some(lookup), _) if lookup.resolution == Resolution::Unresolved => {
                 Verdict::Failing(Cause::Lookup(lookup))
@@ -73,13 +75,18 @@ impl BackendHealth {
 
     /// A backend is as good as its best endpoint. It can fail while its service does not, because it may
     /// select a subset.
-    fn backend(&self, proxy: &ProxyId, service: &str, endpoints: &[&Endpoint]) -> Verdict<'_> {
+    fn backend(
+        &self,
+        proxy: &ProxyId,
+        to: Destination<'_>,
+        endpoints: &[&Endpoint],
+    ) -> Verdict<'_> {
         let mut works = endpoints.is_empty();
         let mut unverified = None;
         let mut failed_lookup = None;
         let mut cause = None;
         for endpoint in endpoints {
-            match self.endpoint(proxy, service, endpoint) {
+            match self.endpoint(proxy, to, endpoint) {
                 Verdict::Working(stale) => {
                     works = true;
                     failed_lookup = failed_lookup.or(stale);
@@ -100,14 +107,14 @@ impl BackendHealth {
         }
     }
 
-    /// Returns why the traffic from `proxy` to an endpoint of `service` fails, if it does.
+    /// Returns why the traffic from `proxy` to an endpoint fails, if it does.
     pub(crate) fn endpoint_failure(
         &self,
         proxy: &ProxyId,
-        service: &str,
+        to: Destination<'_>,
         endpoint: &Endpoint,
     ) -> Option<String> {
-        match self.endpoint(proxy, service, endpoint) {
+        match self.endpoint(proxy, to, endpoint) {
             Verdict::Failing(cause) => Some(cause.reason()),
             Verdict::Working(_) | Verdict::Unverified(_) => None,
         }
@@ -117,10 +124,10 @@ impl BackendHealth {
     pub(crate) fn is_passed_over(
         &self,
         proxy: &ProxyId,
-        service: &str,
+        to: Destination<'_>,
         endpoint: &Endpoint,
     ) -> bool {
-        match self.endpoint(proxy, service, endpoint) {
+        match self.endpoint(proxy, to, endpoint) {
             Verdict::Failing(Cause::Endpoints(degraded)) => {
                 endpoint.is_failover() || degraded.is_avoided(endpoint)
             }
@@ -140,7 +147,8 @@ impl BackendHealth {
             return;
         };
         let endpoints = gateway.endpoints_of(&trace.cluster);
-        if let Verdict::Failing(cause) = self.backend(proxy, &cluster.service, &endpoints) {
+        let to = Destination::of_cluster(&trace.cluster, cluster);
+        if let Verdict::Failing(cause) = self.backend(proxy, to, &endpoints) {
             trace
                 .problem
                 .get_or_insert_with(|| BackendProblem::new(cause.reason()));
@@ -150,7 +158,7 @@ impl BackendHealth {
             .get(trace.cluster.as_str())
             .map(|listed| &**listed);
         trace.zone = torii_explain::failover_zone(cluster, listed, |endpoint| {
-            self.is_passed_over(proxy, &cluster.service, endpoint)
+            self.is_passed_over(proxy, to, endpoint)
         });
     }
 
@@ -191,7 +199,8 @@ impl BackendHealth {
         for (proxy, gateway) in gateways {
             let mut verdicts = BTreeMap::new();
             for (name, cluster) in &gateway.clusters {
-                match self.backend(proxy, &cluster.service, &gateway.endpoints_of(name)) {
+                let to = Destination::of_cluster(name, cluster);
+                match self.backend(proxy, to, &gateway.endpoints_of(name)) {
                     Verdict::Working(None) => {}
                     verdict => drop(verdicts.insert(&**name, verdict)),
                 }
