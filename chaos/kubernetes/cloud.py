@@ -93,9 +93,11 @@ class Cloud:
             return
         config.write_text(text)
         subprocess.run(self.host.command("ip", "address", "replace", f"{address}/32", "dev", "lo"), check=True)
-        previous = ["-sf", str(self.proxies[address].pid)] if address in self.proxies else []
+        # One that is replaced while it starts has not stopped its own predecessor.
+        running = [process for process in self.proxies.get(address, []) if process.poll() is None]
+        previous = ["-sf", *(str(process.pid) for process in running)] if running else []
         with open(config.with_suffix(".log"), "ab") as log:
-            self.proxies[address] = subprocess.Popen(self.host.command("haproxy", "-f", config, *previous), stdout=log, stderr=log)
+            self.proxies[address] = [*running, subprocess.Popen(self.host.command("haproxy", "-f", config, *previous), stdout=log, stderr=log)]
 
     def provision_volume(self, claim):
         meta = claim["metadata"]
