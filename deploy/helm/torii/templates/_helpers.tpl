@@ -287,6 +287,16 @@ true
 {{- fail (printf "%s is %s, but must be at least %v" $path (toJson $value) $schema.minimum) }}
 {{- else if and (hasKey $schema "maximum") (gt (float64 $value) (float64 $schema.maximum)) }}
 {{- fail (printf "%s is %s, but must be at most %v" $path (toJson $value) $schema.maximum) }}
+{{- else if and $schema.pattern (kindIs "string" $value) (not (regexMatch $schema.pattern $value)) }}
+{{- fail (printf "%s is %s, but must match %s" $path (toJson $value) $schema.pattern) }}
+{{- else if and $schema.items (kindIs "slice" $value) }}
+{{- range $index, $item := $value }}
+{{- include "torii.checkSchema" (list (printf "%s[%d]" $path $index) $schema.items $item) }}
+{{- end }}
+{{- else if and (kindIs "map" $schema.additionalProperties) (kindIs "map" $value) }}
+{{- range $name, $field := $value }}
+{{- include "torii.checkSchema" (list (print $path "." $name) $schema.additionalProperties $field) }}
+{{- end }}
 {{- else if and $schema.properties (kindIs "map" $value) }}
 {{- range $name, $field := $value }}
 {{- if hasKey $schema.properties $name }}
