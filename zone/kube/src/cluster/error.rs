@@ -51,6 +51,11 @@ impl ApiError {
         matches!(self.code(), Some(413 | 422))
     }
 
+    /// Returns `true` for 500 Internal Server Error.
+    pub(crate) fn is_internal(&self) -> bool {
+        self.code() == Some(500)
+    }
+
     /// Returns `true` if an object cannot be created because its namespace is being deleted.
     pub(crate) fn is_namespace_terminating(&self) -> bool {
         let details = self.status().and_then(|status| status.details.as_ref());

@@ -392,12 +392,20 @@ impl Provisioner {
             }
             Err(rejection) => (Ok(interval), Some(rejection)),
         };
+        let stuck_rollout = match &result {
+            // The API server also answers like this to some invalid values, such as a malformed quantity.
+            Err(ReconcileError::Transient(error)) if error.is_internal() => Some(format!(
+                "failed to update {}, so changes of its parameters wait: {error}",
+                name.1
+            )),
+            _ => stuck_rollout(&name.1, &observed),
+        };
         let infrastructure = GatewayInfrastructure {
             uid: owner.uid,
             generation: definition.metadata.generation.unwrap_or_default(),
             addresses,
             problem,
-            stuck_rollout: stuck_rollout(&name.1, &observed),
+            stuck_rollout,
         };
         self.link.infrastructures.send_if_modified(|all| {
             all.insert(id.clone(), infrastructure.clone()) != Some(infrastructure)
