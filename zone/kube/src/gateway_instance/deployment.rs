@@ -74,7 +74,7 @@ impl DeploymentInput<'_> {
             metadata: workload.object_meta(workload.name.clone(), additional),
             spec: DeploymentSpec {
                 replicas: match self.observed {
-                    Some(observed) => desired_replicas(workload.spec.replicas, observed),
+                    Some(observed) => desired_replicas(workload, observed),
                     None => workload.spec.replicas.or(workload.initial_replicas),
                 },
                 selector: LabelSelector {
@@ -289,8 +289,9 @@ pub(crate) fn gateway_origin(cluster: &str) -> String {
 ///
 /// A changed count in the instance always wins. Otherwise, a manager that scales the Deployment
 /// directly owns the count from then on. If no other manager owns the field, the current count is
-/// kept, because releasing the field would reset it to 1.
-fn desired_replicas(desired: Option<i32>, observed: &ObservedDeployment) -> Option<i32> {
+/// kept, because releasing the field would reset it to 1. Removing a lower count restores the default.
+fn desired_replicas(workload: &GatewayWorkload, observed: &ObservedDeployment) -> Option<i32> {
+    let desired = workload.spec.replicas;
     let last_requested = observed
         .annotations()
         .get(REPLICAS_ANNOTATION)
@@ -300,7 +301,8 @@ fn desired_replicas(desired: Option<i32>, observed: &ObservedDeployment) -> Opti
     match desired {
         Some(_) if last_requested != desired || owns_replicas => desired,
         None if owns_replicas && observed.replica_managers().all(is_this_controller) => {
-            observed.spec.replicas
+            let default = last_requested.and(workload.initial_replicas);
+            observed.spec.replicas.max(default)
         }
         _ => None,
     }

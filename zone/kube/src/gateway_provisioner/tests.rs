@@ -280,3 +280,23 @@ fn service_masquerades_only_after_all_pods_know() {
         assert_eq!(policy(&observed), expected, "{deployment}");
     }
 }
+
+#[test]
+fn removed_replica_count_leaves_at_least_the_default() {
+    for (removed, expected) in [(1, 2), (5, 5)] {
+        let before = with_parameters(
+            &json!({ "replicas": removed }),
+            &ObservedInstance::default(),
+        );
+        let mut deployment = json!(before.deployment);
+        deployment["metadata"]["managedFields"] = json!([
+            { "manager": "torii-kube", "operation": "Apply", "fieldsV1": { "f:spec": { "f:replicas": {} } } }
+        ]);
+        let observed = ObservedInstance {
+            deployment: serde_json::from_value(deployment).unwrap(),
+            ..ObservedInstance::default()
+        };
+        let after = with_parameters(&json!({}), &observed).deployment;
+        assert_eq!(after.spec.replicas, Some(expected));
+    }
+}
