@@ -21,6 +21,9 @@ def test_gateway_api_client_address(cluster):
     cluster.wait_until("the client's own address is allowed", lambda: http_get(address, "/outside", port=80) == "shop")
     cluster.wait_until("the cluster's addresses exclude the client", lambda: http_get(address, "/inside", port=80) == "403")
 
+    edit = cluster.kubectl(["patch", "service", "edge-torii", '--patch={"spec": {"externalTrafficPolicy": "Cluster"}}'], check=False)
+    assert "would hide the addresses of clients" in edit.stderr, edit
+
     # A quota holds back the pods that know about the new policy.
     quota = resource("v1", "ResourceQuota", "pods", {"hard": {"pods": 1}})
     apply(cluster, quota)
