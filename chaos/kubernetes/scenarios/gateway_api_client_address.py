@@ -36,6 +36,9 @@ def test_gateway_api_client_address(cluster):
         assert policy() == "Local"
         cluster.kubectl("delete resourcequota pods")
         cluster.wait_until("the Service changes", lambda: policy() == "Cluster")
+        # kube-proxy would fall back to a pod that terminates.
+        pods = cluster.api.get("/api/v1/namespaces/default/pods?labelSelector=torii.io/deployment&fieldSelector=status.phase%3DRunning")["items"]
+        assert {pod["metadata"]["annotations"].get("torii.io/masqueraded-clients") for pod in pods} == {"true"}
         cluster.wait_until("the route is closed", lambda: http_get(address, "/outside", port=80) == "500")
     assert cluster.condition(gateway_path("edge"), "torii.io/Deployed")[0] is None
     delete_all(cluster)

@@ -329,6 +329,7 @@ impl Reconciler {
             service: owned_by(&self.services, &id, &owner),
             deployment: owned_by(&self.deployments, &id, &owner),
             duplicate: lock(&self.duplicates).next_duplicate(&id).cloned(),
+            has_unaware_pods: false,
             pod_failure: None,
             connected: lock(&self.connections).connected(&id),
             keys: zone.keys,

@@ -149,6 +149,9 @@ impl DeploymentInput<'_> {
         ]);
         annotations.extend(self.workload.metadata.annotations.clone());
         annotations.extend(template.metadata.annotations.clone());
+        if self.workload.masquerades_clients() {
+            annotations.insert(MASQUERADE_TAG.to_owned(), "true".to_owned());
+        }
         PodTemplateSpec {
             metadata: Some(ObjectMeta {
                 labels: Some(labels),

@@ -21,6 +21,13 @@ pub(crate) struct ObservedGatewayService {
     pub(crate) status: ServiceStatus,
 }
 
+impl ObservedGatewayService {
+    /// Returns whether kube-proxy replaces the address of each client with that of a node.
+    pub(super) fn masquerades_clients(&self) -> bool {
+        self.spec.external_traffic_policy == "Cluster"
+    }
+}
+
 /// Type, cluster IPs and traffic policy of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
@@ -104,6 +111,8 @@ pub(crate) struct ObservedInstance {
     pub(crate) deployment: Option<ObservedDeployment>,
     /// Namespace and name of another instance that serves the same gateway.
     pub(crate) duplicate: Option<(String, String)>,
+    /// Whether the Service is to masquerade clients, and must wait for a pod that does not know that.
+    pub(crate) has_unaware_pods: bool,
     /// Why the pods are not ready, if they have been inspected.
     pub(crate) pod_failure: Option<String>,
     /// Number of proxies that are connected to the zone, if that is less than the ready pods.

@@ -17,6 +17,7 @@ use super::gateway::GatewayPorts;
 use super::objects::WorkloadObjects;
 use super::observed::ObservedInstance;
 use super::pod_failures;
+use super::service::has_unaware_pods;
 use super::spec::GatewayInstance;
 use super::status::{InstanceError, rollout_failure};
 use super::token::{TOKEN_ANNOTATION, TOKEN_TTL, build_secret, secret_name};
@@ -97,6 +98,7 @@ pub(crate) async fn inspect_pods(
             }
             POD_POLL_INTERVAL
         }
+        _ if observed.has_unaware_pods => POD_POLL_INTERVAL,
         _ => RESYNC_INTERVAL,
     }
 }
@@ -171,6 +173,7 @@ pub(crate) async fn apply_workload<K: AppliedKind>(
         // issued.
         observed.annotations_mut().remove(TOKEN_ANNOTATION);
     }
+    observed.has_unaware_pods = has_unaware_pods(&context.client, workload, observed).await;
     let applied = match objects(observed) {
         Some(objects) => apply_objects(context, workload, &objects, observed, state).await,
         None => Ok(()),

@@ -1,11 +1,13 @@
 //! Builds the Service of a workload (kubernetes §1.6).
 
-use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
+use k8s_openapi::api::core::v1::{Pod, Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kube::ResourceExt as _;
+use kube::api::ListParams;
+use kube::core::Selector;
+use kube::{Api, Client, ResourceExt as _};
 use torii_resource::gateway_api::MASQUERADE_TAG;
 
-use super::observed::ObservedInstance;
+use super::observed::{ObservedGatewayService, ObservedInstance};
 use super::template::ServiceType;
 use super::workload::GatewayWorkload;
 
@@ -68,10 +70,35 @@ pub(super) fn build_service(
 /// in its pod that it must not, so the pods are replaced before the Service changes.
 fn may_masquerade(observed: &ObservedInstance) -> bool {
     match (&observed.service, &observed.deployment) {
-        (Some(service), _) if service.spec.external_traffic_policy == "Cluster" => true,
+        (Some(service), _) if service.masquerades_clients() => true,
         (_, Some(deployment)) => {
-            deployment.annotations().contains_key(MASQUERADE_TAG) && deployment.is_rolled_out()
+            deployment.annotations().contains_key(MASQUERADE_TAG)
+                && deployment.is_rolled_out()
+                && !observed.has_unaware_pods
         }
         (service, None) => service.is_none(),
+    }
+}
+
+/// Returns whether the Service is to start masquerading while a pod without the tag may run. The Deployment does not
+/// count a pod that terminates, but kube-proxy falls back to it if no other is ready.
+pub(super) async fn has_unaware_pods(
+    client: &Client,
+    workload: &GatewayWorkload,
+    observed: &ObservedInstance,
+) -> bool {
+    let is_changing = |service: &ObservedGatewayService| !service.masquerades_clients();
+    if !workload.masquerades_clients() || !observed.service.as_ref().is_some_and(is_changing) {
+        return false;
+    }
+    let params = ListParams::default()
+        .labels_from(&Selector::from_iter(workload.selector.clone()))
+        .fields("status.phase=Running");
+    let api = Api::<Pod>::namespaced(client.clone(), &workload.namespace);
+    match api.list_metadata(&params).await {
+        Ok(pods) => pods
+            .iter()
+            .any(|pod| !pod.annotations().contains_key(MASQUERADE_TAG)),
+        Err(_) => true,
     }
 }

@@ -278,6 +278,11 @@ fn service_masquerades_only_after_all_pods_know() {
             ..ObservedInstance::default()
         };
         assert_eq!(policy(&observed), expected, "{deployment}");
+        let waiting = ObservedInstance {
+            has_unaware_pods: true,
+            ..observed
+        };
+        assert_eq!(policy(&waiting), before, "{deployment}");
     }
 }
 
