@@ -22,7 +22,7 @@ use regex_syntax::ast::{
 use crate::violation::truncate;
 
 pub use memory::program_bytes;
-pub use write::{Counts, path_followed_by, simplify};
+pub use write::{Counts, path_followed_by, path_in_any_case, simplify};
 
 /// Maximum pattern length, in bytes. The AST is hundreds of times larger than the pattern.
 const MAX_PATTERN_BYTES: usize = 8 * 1024;

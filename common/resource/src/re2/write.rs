@@ -19,6 +19,7 @@ pub fn simplify(pattern: &str, counts: Counts) -> Option<String> {
     let writer = Writer {
         counts,
         after_path: None,
+        ignores_case: false,
     };
     writer.write_pattern(pattern)
 }
@@ -29,14 +30,26 @@ pub fn path_followed_by(pattern: &str, suffix: &str) -> Option<String> {
     let writer = Writer {
         counts: Counts::Keep,
         after_path: Some(suffix),
+        ignores_case: false,
     };
     writer.write_pattern(pattern)
+}
+
+/// Like [`path_followed_by`], for those paths in any letter case. With only `(?i)`, `[^A-Z]` would match no letter.
+pub fn path_in_any_case(pattern: &str, suffix: &str) -> Option<String> {
+    let writer = Writer {
+        counts: Counts::Keep,
+        after_path: Some(suffix),
+        ignores_case: true,
+    };
+    Some(format!("(?i){}", writer.write_pattern(pattern)?))
 }
 
 struct Writer<'a> {
     counts: Counts,
     /// Set if the pattern is for a path.
     after_path: Option<&'a str>,
+    ignores_case: bool,
 }
 
 impl Writer<'_> {
@@ -49,6 +62,9 @@ impl Writer<'_> {
         let write_all = |parts: &[Hir]| -> Option<Vec<String>> {
             parts.iter().map(|part| self.write(part)).collect()
         };
+        if self.after_path.is_some() && has_boundary_after_end(expression) {
+            return None;
+        }
         Some(match expression.kind() {
             HirKind::Empty => String::new(),
             HirKind::Literal(literal) => {
@@ -63,6 +79,10 @@ impl Writer<'_> {
                     Class::Unicode(class) => class.clone(),
                     Class::Bytes(class) => class.to_unicode_class()?,
                 };
+                class.intersect(&range('\0', '\u{ff}'));
+                if self.ignores_case {
+                    class.case_fold_simple();
+                }
                 if self.after_path.is_some() {
                     class.difference(&range('?', '?'));
                 }
@@ -92,6 +112,25 @@ impl Writer<'_> {
             HirKind::Concat(parts) => write_all(parts)?.concat(),
             HirKind::Alternation(parts) => format!("(?:{})", write_all(parts)?.join("|")),
         })
+    }
+}
+
+/// Returns whether `\b` or `\B` can follow `$` at the top of an expression. It would then test the end of a suffix.
+fn has_boundary_after_end(expression: &Hir) -> bool {
+    let has_end = |part: &Hir| {
+        let looks = part.properties().look_set();
+        looks.contains(Look::End) || looks.contains(Look::EndLF)
+    };
+    let has_boundary = |part: &Hir| part.properties().look_set().contains_word();
+    match expression.kind() {
+        HirKind::Concat(parts) => {
+            let after_end = parts.iter().skip_while(|part| !has_end(part));
+            after_end.skip(1).any(has_boundary)
+        }
+        HirKind::Repetition(repetition) => {
+            repetition.max != Some(1) && has_end(expression) && has_boundary(expression)
+        }
+        _ => false,
     }
 }
 
@@ -161,6 +200,13 @@ mod tests {
             );
         }
         assert_eq!(simplify("a{2}", Counts::Drop).unwrap(), "(?:a)+");
+    }
+
+    #[test]
+    fn word_boundary_after_end_of_path_is_not_written() {
+        for pattern in [r"/a$\b", r"/(a|$)b?\B", r"/(\ba|$){2}"] {
+            assert_eq!(path_followed_by(pattern, "/?"), None, "{pattern}");
+        }
     }
 
     #[test]

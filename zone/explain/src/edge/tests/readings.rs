@@ -61,6 +61,10 @@ fn other_letter_case_of_protected_path_is_refused() {
         &protected(&[r"~/.*\.php"]),
         "/a.php 403, /a.PHP 400, /a.PHP?.php 400, /A.html 200",
     );
+    expect(
+        &protected(&["~/[ab]dmin/[^A-Z]+"]),
+        "/admin/users 403, /Admin/users 400, /admin/Users 400, /cdmin/users 200",
+    );
 }
 
 /// Adds a condition to the match of the first route.

@@ -102,8 +102,8 @@ impl ProtectedPaths {
 pub(super) fn in_any_case(path: &PathMatch) -> Option<String> {
     let (text, end) = match path {
         PathMatch::Regex(pattern) => {
-            let with_slash = re2::path_followed_by(pattern, "/?");
-            return Some(format!("(?i){}", with_slash.as_ref().unwrap_or(pattern)));
+            let with_slash = re2::path_in_any_case(pattern, "/?");
+            return Some(with_slash.unwrap_or_else(|| format!("(?i){pattern}")));
         }
         PathMatch::Exact(text) => (text, format!("{PARAMETERS}(?:{SEPARATOR})?")),
         PathMatch::Prefix(text) => (text, ANYTHING_BELOW.to_owned()),
