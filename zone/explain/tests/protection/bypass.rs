@@ -119,6 +119,39 @@ fn exemption_for_one_value_is_reported_where_a_second_value_passes() {
     }
 }
 
+/// Envoy accepts any line of a header, and cannot refuse one that misses an expression.
+#[test]
+fn exception_for_an_expression_on_a_header_is_reported() {
+    let view = |path: &str, field: &str| {
+        let mut matches = prefix(path);
+        matches[0][field] = json!([{"type": "RegularExpression", "name": "a", "value": "view.*"}]);
+        route("view", &["a.com"], json!({"matches": matches}))
+    };
+    for (path, policy) in [
+        ("/admin", "policy staff admin view"),
+        ("/admin", "policy staff edge view"),
+        ("/admin/users", "policy staff admin"),
+    ] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&format!("route admin a.com /admin; {policy}"));
+        zone.write(&view(path, "queryParams"));
+        assert_eq!(zone.problems(), [""; 0], "{path} {policy}");
+        zone.write(&view(path, "headers"));
+        zone.expect_problem(POLICY, "match that header exactly");
+    }
+    // These are no exceptions: the protected rule gets all its requests.
+    for path in ["/", "/admin", "/shop"] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write("route admin a.com /admin; policy staff admin");
+        zone.write(&view(path, "headers"));
+        let problems = zone.problems();
+        assert!(
+            problems.iter().all(|problem| !problem.contains("bypassed")),
+            "{path}: {problems:?}"
+        );
+    }
+}
+
 /// A team must not get the requests of another refused by naming its route.
 #[test]
 fn exemption_for_one_value_is_reported_between_namespaces() {

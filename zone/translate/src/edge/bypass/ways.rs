@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use torii_ir::edge::AccessCheck;
 use torii_ir::{
-    self as ir, DiagnosticLocation, Diagnostics, HttpMatch, PathMatch, PathRewrite, Route,
+    self as ir, DiagnosticLocation, Diagnostics, HeaderMatch, HttpMatch, PathMatch, PathRewrite,
+    Route, ValueMatch,
 };
 use torii_protection::overlap::{
     has_path, has_rewritten_path, implies_conditions, is_narrower, is_within, may_overlap,
@@ -139,6 +140,14 @@ impl<'a> Way<'a> {
             && !repetitions(&route.matcher).iter().all(is_refused)
     }
 
+    /// Returns whether it is an exception from `protected` only for the values of a header that match an expression.
+    /// No host refuses a second line: Envoy can ask whether any line matches, but not whether one does not.
+    fn takes_second_line(self, check: &AccessCheck, protected: &Route, steps: &mut usize) -> bool {
+        let route = self.route();
+        header_expressions(&route.matcher).any(|header| !protected.matcher.headers.contains(header))
+            && is_open_on_purpose(route, protected, check, steps)
+    }
+
     /// Returns whether it is a copy of a later match whose own path has become a condition.
     fn is_part(self) -> bool {
         let route = self.route();
@@ -173,6 +182,14 @@ impl<'a> Way<'a> {
 fn is_exempt(route: &Route, check: &AccessCheck) -> bool {
     let mut checks = route.checks().iter();
     !route.lacks(check) && checks.all(|other| other.digest != check.digest)
+}
+
+/// Returns the conditions that several values of a header meet. A pseudo-header cannot be repeated.
+fn header_expressions(matcher: &HttpMatch) -> impl Iterator<Item = &HeaderMatch> {
+    matcher.headers.iter().filter(|header| {
+        !header.name.starts_with(':')
+            && matches!(header.value, ValueMatch::Regex(_) | ValueMatch::Prefix(_))
+    })
 }
 
 fn shares_backend(route: &Route, other: &Route) -> bool {
@@ -269,9 +286,12 @@ pub(super) fn compare(
     let has_one_gateway = ways
         .iter()
         .all(|way| way.gateway.is_some() && way.gateway == ways[0].gateway);
-    // Within one host and namespace, only a rewrite leads around a check.
+    // Within one host and namespace, only a rewrite or a second line of a header leads around a check.
     let is_plain = |way: &Way<'_>| {
-        !changes_path(way.route()) && way.route().namespace() == ways[0].route().namespace()
+        let route = way.route();
+        !changes_path(route)
+            && header_expressions(&route.matcher).next().is_none()
+            && route.namespace() == ways[0].route().namespace()
     };
     if has_one_host && ways.iter().all(is_plain)
         || has_one_gateway
@@ -320,7 +340,8 @@ pub(super) fn compare(
                 continue;
             }
             let avoids = !is_decided && way.avoids(check, matcher, &received[position], steps);
-            if !avoids && !way.takes_second_value(check, matcher)
+            let takes_line = !avoids && way.takes_second_line(check, original.route(), steps);
+            if !avoids && !takes_line && !way.takes_second_value(check, matcher)
                 || check.is_intended(&host.domain, port)
                 // A request can have two values of a parameter or header, so these separate nothing.
                 || !may_share_target(matcher, &received[position])
@@ -350,12 +371,14 @@ pub(super) fn compare(
                 && found.insert((way.host_key(), &way.route().id))
             {
                 taken.extend(&as_written);
-                let manner = if !avoids {
-                    ", if a request repeats a parameter or header"
+                let manner = if takes_line {
+                    Manner::SecondLine
+                } else if !avoids {
+                    Manner::SecondValue
                 } else if !as_written.is_empty() && !has_path(paths, &taken, steps) {
-                    ", in another letter case or spelling"
+                    Manner::Spelling
                 } else {
-                    ""
+                    Manner::Plain
                 };
                 add(way, describe(check, original, way, manner));
             }
@@ -388,7 +411,8 @@ fn excepts_values(open: &HttpMatch, protected: &HttpMatch) -> bool {
     values.method = None;
     values
         .headers
-        .retain(|header| matches!(header.value, ir::ValueMatch::Exact(_)));
+        .retain(|header| matches!(header.value, ValueMatch::Exact(_)));
+    values.headers.extend(header_expressions(open).cloned());
     !implies_conditions([protected; 2], &values)
 }
 
@@ -424,7 +448,16 @@ fn group_by_check<'a>(ways: &[Way<'a>], received: &[HttpMatch]) -> Vec<Protected
     groups.into_values().flatten().collect()
 }
 
-fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, manner: &str) -> String {
+/// What a request must do to take a way around a check.
+#[derive(Clone, Copy)]
+enum Manner {
+    Plain,
+    Spelling,
+    SecondValue,
+    SecondLine,
+}
+
+fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, manner: Manner) -> String {
     let source = &open.route().source;
     let domain = &open.host.domain;
     let port = open.port;
@@ -437,12 +470,21 @@ fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, manner: &str
             "protect those requests too, or add {{hostname: '{domain}', port: {port}}} to intendedBypasses"
         )
     };
+    let (manner, other_fix) = match manner {
+        Manner::Plain => ("", ""),
+        Manner::Spelling => (", in another letter case or spelling", ""),
+        Manner::SecondValue => (", if a request repeats a parameter or header", ""),
+        Manner::SecondLine => (
+            ", if a request repeats a header that the rule matches by an expression",
+            "match that header exactly, or ",
+        ),
+    };
     let gateway = open
         .gateway
         .map(|name| format!(" of {name}"))
         .unwrap_or_default();
     format!(
-        "is bypassed on host {domain}, port {port}{gateway}: {} of {} reaches the backend and path of {} without it{manner}: {fix}",
+        "is bypassed on host {domain}, port {port}{gateway}: {} of {} reaches the backend and path of {} without it{manner}: {other_fix}{fix}",
         source.field,
         source.resource,
         protected.route().source.resource
