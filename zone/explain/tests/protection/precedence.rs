@@ -328,6 +328,14 @@ fn match_behind_too_many_rules_fails() {
 }
 
 #[test]
+fn expression_that_cannot_be_combined_with_another_fails() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(r"route admin * ~/admin/.*$\b; policy staff admin; route scripts a.com ~.*\.php");
+    zone.expect("a.com/admin/x.php 500, a.com/x.php 200");
+    zone.expect_problem("Error HTTPRoute admin.ns", "cannot be combined");
+}
+
+#[test]
 fn wildcard_in_protected_prefix_is_reported() {
     for api in APIS {
         let mut zone = Zone::new(api);

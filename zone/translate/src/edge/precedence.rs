@@ -218,19 +218,19 @@ impl<'a> Search<'a> {
         }
         self.parts += 1;
         let is_too_large = self.parts > MAX_PARTS || condition_bytes(rival) > MAX_CONDITION_BYTES;
-        let part = if is_too_complex || is_too_large {
-            None
-        } else {
-            intersection::of(route, rival, steps)
-        };
-        let Some(part) = part else {
-            self.parts = MAX_PARTS + 1;
-            let reason = format!(
-                "answers 500 on host {}, because too many or too large rules without {} have precedence over it: give it the hostnames of those rules, or give them the policy",
-                self.host.domain, avoided.resource
+        if is_too_complex || is_too_large {
+            let cause = format!(
+                "too many or too large rules without {} have precedence over it: give it the hostnames of those rules, or give them the policy",
+                avoided.resource
             );
-            self.report(Severity::Error, &route.source, reason.clone(), report);
-            return Some(failing(route.clone(), reason));
+            return Some(self.give_up(&cause, report));
+        }
+        let Some(part) = intersection::of(route, rival, steps) else {
+            let cause = format!(
+                r"its expression cannot be combined with that of {} of {}, which has precedence and lacks {}: remove \b and \B after $, or give that rule the policy",
+                whole.source.field, whole.source.resource, avoided.resource
+            );
+            return Some(self.give_up(&cause, report));
         };
         let lost = avoided_check(whole, route);
         if let Some(lost) = lost
@@ -257,6 +257,14 @@ impl<'a> Search<'a> {
             self.report(Severity::Warning, &whole.source, reason, report);
         }
         Some(part)
+    }
+
+    /// Ends the search, and returns a route that fails all remaining requests of the match.
+    fn give_up(&mut self, cause: &str, report: &mut Diagnostics) -> Route {
+        self.parts = MAX_PARTS + 1;
+        let reason = format!("answers 500 on host {}, because {cause}", self.host.domain);
+        self.report(Severity::Error, &self.route.source, reason.clone(), report);
+        failing(self.route.clone(), reason)
     }
 
     /// Returns whether no request of the match meets the [`path_condition`] of `whole`.

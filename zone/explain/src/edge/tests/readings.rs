@@ -65,6 +65,10 @@ fn other_letter_case_of_protected_path_is_refused() {
         &protected(&["~/[ab]dmin/[^A-Z]+"]),
         "/admin/users 403, /Admin/users 400, /admin/Users 400, /cdmin/users 200",
     );
+    expect(
+        &protected(&[r"~/[ab]dmin/[^A-Z/]+$\b"]),
+        "/admin/users 403, /admin/Users 400, /admin/users/ 400, /cdmin/users 200",
+    );
 }
 
 /// Adds a condition to the match of the first route.

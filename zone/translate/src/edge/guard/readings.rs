@@ -102,7 +102,10 @@ impl ProtectedPaths {
 pub(super) fn in_any_case(path: &PathMatch) -> Option<String> {
     let (text, end) = match path {
         PathMatch::Regex(pattern) => {
-            let with_slash = re2::path_in_any_case(pattern, "/?");
+            // Without its assertions, an expression that cannot be rewritten matches at least the same paths.
+            let with_slash = re2::path_in_any_case(pattern, "/?").or_else(|| {
+                re2::path_in_any_case(&re2::simplify(pattern, re2::Counts::Keep)?, "/?")
+            });
             return Some(with_slash.unwrap_or_else(|| format!("(?i){pattern}")));
         }
         PathMatch::Exact(text) => (text, format!("{PARAMETERS}(?:{SEPARATOR})?")),
