@@ -1,4 +1,4 @@
-# RBAC rules, Service and webhooks for running `torii-kube run` without the Helm chart. Install the CRDs from
+# RBAC rules, Service and admission checks for running `torii-kube run` without the Helm chart. Install the CRDs from
 # `torii-kube crds` as well. The pod that runs `torii-kube` and the control plane must have
 # `serviceAccountName: torii-kube` and the label `app: torii-kube`.
 apiVersion: v1
@@ -170,6 +170,35 @@ webhooks:
         apiVersions: ["*"]
         operations: [CREATE, UPDATE, DELETE]
         resources: [gateways, grpcroutes, httproutes, listenersets, tcproutes, tlsroutes]
+---
+# With `externalTrafficPolicy: Cluster`, a proxy would check a node's address in place of its client's. `torii-kube` tells the
+# proxies before it makes that change. The API server enforces this itself, so it also holds while Torii is down.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: torii-kube
+spec:
+  matchConstraints:
+    resourceRules:
+      - { apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [services] }
+    objectSelector:
+      matchLabels: { app.kubernetes.io/managed-by: torii-kube }
+  validations:
+    - expression: >-
+        object.spec.?externalTrafficPolicy.orValue('') != 'Cluster' ||
+        oldObject.spec.?externalTrafficPolicy.orValue('') == 'Cluster' ||
+        request.userInfo.username == 'system:serviceaccount:torii-system:torii-kube'
+      message: >-
+        externalTrafficPolicy: Cluster would hide the addresses of clients from this gateway, and open its address rules. Use Local, or set
+        serviceTemplate.spec.externalTrafficPolicy in its GatewayParameters or MeshGatewayInstance
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: torii-kube
+spec:
+  policyName: torii-kube
+  validationActions: [Deny]
 ---
 # Injects sidecars into new pods. While the webhook is unavailable, pods that need a sidecar cannot be created.
 apiVersion: admissionregistration.k8s.io/v1
