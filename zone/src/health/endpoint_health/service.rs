@@ -297,6 +297,9 @@ impl DegradedService {
             "check that it is running, that the proxy is allowed to connect to it, and that networking.tls matches its certificate and TLS settings, because a failed handshake also counts"
         } else if resource.kind.as_str() == kinds::MeshExternalService::DESCRIPTOR.name {
             "check that it is running, that the proxy is allowed to connect to it, and that spec.tls matches its certificate and TLS settings, because a failed handshake also counts"
+        } else if unhealthy_reason.fails_checks() {
+            // It gets no requests, so `torii failures` has nothing about it.
+            "check that it is running, that the proxy is allowed to connect to it, that any BackendTLSPolicy matches its certificate, and that it answers the health check with an expected status"
         } else {
             "check that it is running and that the proxy is allowed to connect to it. A failed TLS handshake also counts, and `torii failures` names the cause"
         };
