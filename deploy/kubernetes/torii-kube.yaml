@@ -180,13 +180,13 @@ metadata:
 spec:
   matchConstraints:
     resourceRules:
-      - { apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [services] }
+      - { apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [services] }
     objectSelector:
       matchLabels: { app.kubernetes.io/managed-by: torii-kube }
   validations:
     - expression: >-
         object.spec.?externalTrafficPolicy.orValue('') != 'Cluster' ||
-        oldObject.spec.?externalTrafficPolicy.orValue('') == 'Cluster' ||
+        oldObject != null && oldObject.spec.?externalTrafficPolicy.orValue('') == 'Cluster' ||
         request.userInfo.username == 'system:serviceaccount:torii-system:torii-kube'
       message: >-
         externalTrafficPolicy: Cluster would hide the addresses of clients from this gateway, and open its address rules. Use Local, or set

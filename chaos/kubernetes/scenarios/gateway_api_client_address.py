@@ -1,5 +1,7 @@
 """With the default Service, an address rule sees the address of a client outside the cluster, and not the node's."""
 
+import json
+
 import pytest
 
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
@@ -22,6 +24,12 @@ def test_gateway_api_client_address(cluster):
     cluster.wait_until("the cluster's addresses exclude the client", lambda: http_get(address, "/inside", port=80) == "403")
 
     edit = cluster.kubectl(["patch", "service", "edge-torii", '--patch={"spec": {"externalTrafficPolicy": "Cluster"}}'], check=False)
+    assert "would hide the addresses of clients" in edit.stderr, edit
+    # `kubectl replace --force` creates it anew.
+    service = cluster.api.get("/api/v1/namespaces/default/services/edge-torii")
+    service["metadata"].pop("resourceVersion")
+    service["spec"] = {key: service["spec"][key] for key in ("type", "selector")} | {"ports": [{"port": 80}]}
+    edit = cluster.kubectl("create --filename=-", stdin=json.dumps(service), check=False)
     assert "would hide the addresses of clients" in edit.stderr, edit
 
     # A quota holds back the pods that know about the new policy.

@@ -11,7 +11,7 @@ metadata:
 spec:
   matchConstraints:
     resourceRules:
-      - { apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [services] }
+      - { apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [services] }
     objectSelector:
       matchLabels: { app.kubernetes.io/managed-by: torii-kube }
     {{- with include "torii.watchedNamespaces" . | fromJsonArray }}
@@ -22,7 +22,7 @@ spec:
   validations:
     - expression: >-
         object.spec.?externalTrafficPolicy.orValue('') != 'Cluster' ||
-        oldObject.spec.?externalTrafficPolicy.orValue('') == 'Cluster' ||
+        oldObject != null && oldObject.spec.?externalTrafficPolicy.orValue('') == 'Cluster' ||
         request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ $account }}'
       message: >-
         externalTrafficPolicy: Cluster would hide the addresses of clients from this gateway, and open its address rules. Use Local, or set
