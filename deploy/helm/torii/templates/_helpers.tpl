@@ -226,7 +226,11 @@ readinessProbe:
 {{- if .enabled }}
 - { name: TORII_GLOBAL_BACKUP_DIR, value: {{ empty .existingClaim | ternary "/data/backups" "/backups" }} }
 - { name: TORII_GLOBAL_BACKUP_KEY_FILE, value: /var/run/secrets/torii.io/backup/backup.keys }
-- { name: TORII_GLOBAL_BACKUP_INTERVAL, value: {{ .interval | default "24h" | quote }} }
+{{- $interval := .interval | default "24h" }}
+{{- if not (and (regexMatch "^([0-9]+|([0-9]+(\\.[0-9]+)?[dhms])+)$" $interval) (regexMatch "[1-9]" $interval)) }}
+{{- fail (printf "controlPlane.backup.interval is %q, but must be a duration above zero, such as 30m, 6h or 7d" $interval) }}
+{{- end }}
+- { name: TORII_GLOBAL_BACKUP_INTERVAL, value: {{ quote $interval }} }
 - { name: TORII_GLOBAL_BACKUP_KEEP, value: {{ .keep | default 7 | quote }} }
 {{- end }}
 {{- end }}
@@ -283,9 +287,9 @@ true
 {{- fail (printf "%s is %v, but must be one of %v" $path $value $schema.enum) }}
 {{- else if and $schema.type (ne $schema.type (include "torii.schemaType" $value)) }}
 {{- fail (printf "%s is %s, but must have the type %s" $path (toJson $value) $schema.type) }}
-{{- else if and (hasKey $schema "minimum") (lt (float64 $value) (float64 $schema.minimum)) }}
+{{- else if and (hasKey $schema "minimum") (not (kindIs "string" $value)) (lt (float64 $value) (float64 $schema.minimum)) }}
 {{- fail (printf "%s is %s, but must be at least %v" $path (toJson $value) $schema.minimum) }}
-{{- else if and (hasKey $schema "maximum") (gt (float64 $value) (float64 $schema.maximum)) }}
+{{- else if and (hasKey $schema "maximum") (not (kindIs "string" $value)) (gt (float64 $value) (float64 $schema.maximum)) }}
 {{- fail (printf "%s is %s, but must be at most %v" $path (toJson $value) $schema.maximum) }}
 {{- else if and $schema.pattern (kindIs "string" $value) (not (regexMatch $schema.pattern $value)) }}
 {{- fail (printf "%s is %s, but must match %s" $path (toJson $value) $schema.pattern) }}
