@@ -62,6 +62,8 @@ pub struct Change {
     changes_only_routes: bool,
     /// Whether it is a step of a rotation to a valid mesh CA.
     has_valid_next_ca: bool,
+    /// Whether a resource refers to a `Host`.
+    names_host: bool,
 }
 
 /// The findings about a change so far.
@@ -121,6 +123,7 @@ impl Change {
         Self {
             changes_only_routes,
             has_valid_next_ca: false,
+            names_host: false,
             revision,
             meshes: resources
                 .iter()
@@ -140,6 +143,12 @@ impl Change {
             has_valid_next_ca,
             ..self
         }
+    }
+
+    /// Sets whether a resource of the change refers to a `Host`, which belongs to no namespace.
+    #[must_use]
+    pub fn with_host_reference(self, names_host: bool) -> Self {
+        Self { names_host, ..self }
     }
 
     /// Judges the change. `derived` are the tracker's problems for the same evidence. The problem of

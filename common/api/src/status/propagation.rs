@@ -12,7 +12,7 @@ use torii_api_types::status::{
 };
 use torii_auth::{AccessVerb, Action, Identity, Target, Validity};
 use torii_resource::kinds::{Mesh, Secret};
-use torii_resource::{Kind as _, Resource, ResourceKey, Revision, mesh_ca, registry};
+use torii_resource::{Kind as _, Resource, ResourceKey, Revision, gateway_api, mesh_ca, registry};
 use torii_runtime::clock;
 use torii_status::{Change, ResourceScope, WriteKind};
 use torii_store::View;
@@ -270,6 +270,9 @@ impl Wait {
             }
         }
         let is_rotation = resources.keys().any(|key| has_valid_next_ca(view, key));
+        let names_host = resources
+            .values()
+            .any(|(resource, _)| refers_to_host(resource));
         let mut users = certificate_users(view, resources.keys());
         let scopes: Vec<_> = resources
             .into_values()
@@ -304,9 +307,16 @@ impl Wait {
                 known_problems.as_deref(),
                 *require_all_zones,
             )
-            .with_valid_next_ca(is_rotation),
+            .with_valid_next_ca(is_rotation)
+            .with_host_reference(names_host),
         )
     }
+}
+
+fn refers_to_host(resource: &Resource) -> bool {
+    gateway_api::is_kind(resource.key.kind.as_str())
+        && serde_json::from_slice(&resource.spec)
+            .is_ok_and(|spec| !gateway_api::host_references(&spec).is_empty())
 }
 
 /// Returns whether a resource is a Secret of its mesh's enabled CA, and no longer the first version.

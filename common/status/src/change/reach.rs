@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use torii_api_types::status::ReportedProblem;
+use torii_api_types::status::{ProblemCode, ReportedProblem};
 use torii_resource::edge::is_restriction;
 use torii_resource::gateway_api::{self, NamespacedName};
 
@@ -45,6 +45,9 @@ impl<'a> ConfinedChange<'a> {
             return true;
         };
         let kind = key.kind.as_str();
+        if kind == gateway_api::HOST_KIND && problem.code == ProblemCode::InvalidConfiguration {
+            return self.change.names_host;
+        }
         let Some((_, namespace)) = gateway_api::original_name(kind, &key.name).rsplit_once('.')
         else {
             return true;

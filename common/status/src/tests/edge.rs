@@ -201,3 +201,20 @@ fn rejected_listener_does_not_fail_the_wait_for_a_key() {
         assert_eq!(status.done, is_done, "{kind}: {status:?}");
     }
 }
+
+/// Another team's listener can take the port of a `Host` at any time.
+#[test]
+fn error_of_a_host_fails_only_a_wait_for_a_resource_that_names_one() {
+    let route = parse("{type: HTTPRoute, name: app.bank, spec: {parentRefs: [{name: edge}]}}");
+    let code = ProblemCode::InvalidConfiguration;
+    for names_host in [false, true] {
+        let problem = error(code.clone(), &ResourceKey::new("Host", "", "127.0.0.1"));
+        let reports = Reports::new([east_with_problem(problem)]);
+        let written = vec![(reports.scope(&route), WriteKind::Changed)];
+        let change = Change::new(route.modified.revision.0, written, Some(&[]), false);
+        let status = reports.propagation(&change.with_host_reference(names_host));
+        let mut errors = status.problems.iter().filter(|problem| problem.is_error());
+        let is_blamed = errors.any(|problem| problem.code == code);
+        assert_eq!(is_blamed, names_host, "{status:?}");
+    }
+}
