@@ -44,6 +44,40 @@ fn second_hostname_is_reported_until_it_is_protected_or_intended() {
     }
 }
 
+/// An exemption frees a route from the policy. It does not say that the paths of other routes may be open.
+#[test]
+fn second_hostname_of_an_exempt_route_is_reported() {
+    for target in ["admin", "edge"] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write("route site a.com /; route admin a.com /admin");
+        zone.write("route hook hooks.a.com /admin/hook");
+        let policy = format!("policy staff {target} site,hook");
+        zone.write(&policy);
+        assert_eq!(zone.problems(), [""; 0], "{target}");
+        zone.write(&route("site", &["a.com", "www.a.com"], json!({})));
+        zone.expect("a.com/admin 403, www.a.com/admin 200");
+        zone.expect_problem(POLICY, "is bypassed on host www.a.com, port 80");
+        zone.write(&intended(&zone, &policy, r#"{"hostname":"www.a.com"}"#));
+        assert_eq!(zone.problems(), [""; 0], "{target}");
+    }
+}
+
+#[test]
+fn exception_on_one_host_hides_no_way_to_paths_that_another_protects() {
+    for (path, policy) in [
+        ("/admin", "policy staff admin inside"),
+        ("/admin/help", "policy staff admin"),
+    ] {
+        let mut zone = Zone::new("HTTPRoute");
+        let admin = json!({"matches": prefix("/admin")});
+        zone.write(&route("admin", &["a.com", "*.corp.com"], admin));
+        zone.write(&format!("route inside ops.corp.com {path}; {policy}"));
+        assert_eq!(zone.problems(), [""; 0], "{path}");
+        zone.write(&format!("route www www.a.com {path}"));
+        zone.expect_problem(POLICY, "is bypassed on host www.a.com, port 80");
+    }
+}
+
 /// A request can have both values, and many backends take the last.
 #[test]
 fn second_hostname_with_another_value_of_a_condition_is_reported() {

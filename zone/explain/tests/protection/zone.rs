@@ -250,8 +250,9 @@ impl Zone {
                 }
                 let exempt: Vec<_> = words
                     .get(3)
-                    .map(|name| json!({"kind": self.api, "name": name}))
                     .into_iter()
+                    .flat_map(|names| names.split(','))
+                    .map(|name| json!({"kind": self.api, "name": name}))
                     .collect();
                 let spec = json!({"targetRefs": [target], "exemptRoutes": exempt, "sourceIPs": {"deny": ["0.0.0.0/0"]}});
                 json!({"type": "AuthorizationPolicy", "name": format!("{}.ns", words[1]), "spec": spec})

@@ -60,7 +60,7 @@ struct DeliveryIndex {
 /// The starts of some paths, by backend.
 type Starts = BTreeMap<Arc<str>, BTreeSet<Arc<str>>>;
 
-/// The digests of the checks that a route makes or is freed from.
+/// The digests of the checks that a route makes.
 type CheckSet = BTreeSet<[u8; 32]>;
 
 /// One version of a host that was added or removed.
@@ -218,23 +218,11 @@ fn check_sets(host: &ir::VirtualHost) -> BTreeSet<CheckSet> {
     let mut sets = BTreeSet::new();
     let mut last = None;
     for route in &host.routes {
-        let protection = &route.rule.protection;
-        // The rewrite and the conditions of an exempt route are compared even if all routes have the same policies.
-        let has_conditions = !route.matcher.query.is_empty() || !route.matcher.headers.is_empty();
-        if protection
-            .as_ref()
-            .is_some_and(|known| !known.waived.is_empty())
-            && (paths::changes_path(route) || has_conditions)
-        {
-            sets.insert(CheckSet::new());
-        }
         // Most routes share the protection of their listener.
-        let address = Some(protection.as_ref().map(Arc::as_ptr));
+        let address = Some(route.rule.protection.as_ref().map(Arc::as_ptr));
         if address != last && backends(route).next().is_some() {
             last = address;
-            let known = protection.iter();
-            let checks = known.flat_map(|known| known.checks.iter().chain(&known.waived));
-            sets.insert(checks.map(|check| check.digest).collect());
+            sets.insert(route.checks().iter().map(|check| check.digest).collect());
         }
     }
     sets

@@ -81,13 +81,13 @@ impl<'a> Way<'a> {
             || has_rewritten_path(paths, taken, (prefix, &lowercase), &expressions, steps)
     }
 
-    /// Returns the paths of the backend that the route never sends, because the route `earlier` takes them.
+    /// Returns the paths of the backend that the route never sends, because the match `earlier` takes them.
     /// Returns `None` unless its conditions follow from `both`.
-    fn taken_by(self, earlier: &Route, both: [&HttpMatch; 2]) -> Option<PathMatch> {
-        if !implies_conditions(both, &earlier.matcher) {
+    fn taken_by(self, earlier: &HttpMatch, both: [&HttpMatch; 2]) -> Option<PathMatch> {
+        if !implies_conditions(both, earlier) {
             return None;
         }
-        rewritten(self.route(), &earlier.matcher.path).map(in_lowercase)
+        rewritten(self.route(), &earlier.path).map(in_lowercase)
     }
 
     fn earlier(self) -> &'a [Arc<Route>] {
@@ -106,7 +106,7 @@ impl<'a> Way<'a> {
     }
 
     /// Returns whether its requests need `check` for the paths of `protected`, and do not get it. An exemption
-    /// is for the paths that a route matches, so it does not cover a rewrite to all those of another.
+    /// does not cover all paths of a protected route, on another host or by a rewrite.
     fn avoids(
         self,
         check: &AccessCheck,
@@ -121,8 +121,9 @@ impl<'a> Way<'a> {
         if route.lacks(check) {
             return true;
         }
-        changes_path(route)
-            && is_exempt(route, check)
+        // `takes_second_value` judges an exemption for some values.
+        is_exempt(route, check)
+            && (changes_path(route) || !excepts_values(&route.matcher, protected))
             && !is_narrower(&received.path, &protected.path, steps)
     }
 
@@ -184,10 +185,11 @@ fn is_exempt(route: &Route, check: &AccessCheck) -> bool {
     !route.lacks(check) && checks.all(|other| other.digest != check.digest)
 }
 
-/// Returns the conditions that several values of a header meet. A pseudo-header cannot be repeated.
+/// Returns the conditions that several values of a header meet. `Host` and pseudo-headers cannot be repeated.
 fn header_expressions(matcher: &HttpMatch) -> impl Iterator<Item = &HeaderMatch> {
     matcher.headers.iter().filter(|header| {
         !header.name.starts_with(':')
+            && !header.name.eq_ignore_ascii_case("host")
             && matches!(header.value, ValueMatch::Regex(_) | ValueMatch::Prefix(_))
     })
 }
@@ -208,30 +210,39 @@ struct Protected<'a> {
 }
 
 impl<'a> Protected<'a> {
-    /// Returns the routes that serve some of their requests without the check on purpose, each with one of them.
-    fn exceptions(&self, ways: &[Way<'a>], steps: &mut usize) -> Vec<(Way<'a>, &'a Route)> {
-        let mut found = Vec::new();
-        // The copies of a match have its ID, and other conditions.
-        let mut seen: BTreeMap<_, Vec<&HttpMatch>> = BTreeMap::new();
+    /// Returns the different lists of exceptions that its members have. A path is protected if one list lacks it.
+    fn exceptions(&self, ways: &[Way<'a>], steps: &mut usize) -> Vec<Exceptions<'a>> {
+        let mut lists: Vec<Exceptions<'a>> = Vec::new();
         for way in self.members.iter().map(|position| ways[*position]) {
-            *steps += way.position;
+            *steps += way.position + lists.len();
+            let mut matches = Vec::new();
             for (position, route) in way.earlier().iter().enumerate() {
-                let id = (&way.route().id, &route.id);
-                let is_seen = seen
-                    .get(&id)
-                    .is_some_and(|all| all.contains(&&route.matcher));
-                if !is_seen
-                    && is_open_on_purpose(route, way.route(), self.check, steps)
+                if is_open_on_purpose(route, way.route(), self.check, steps)
                     && !excepts_values(&route.matcher, &way.route().matcher)
                     && !(Way { position, ..way }).is_shadowed(steps)
                 {
-                    seen.entry(id).or_default().push(&route.matcher);
-                    found.push((way, &**route));
+                    matches.push(&route.matcher);
                 }
             }
+            let list = Exceptions { of: way, matches };
+            if list.matches.is_empty() {
+                return vec![list];
+            }
+            let is_known = |other: &Exceptions<'_>| {
+                other.of.route().id == way.route().id && other.matches == list.matches
+            };
+            if !lists.iter().any(is_known) {
+                lists.push(list);
+            }
         }
-        found
+        lists
     }
+}
+
+/// The matches that serve some requests of a protected route on one host without its check, on purpose.
+struct Exceptions<'a> {
+    of: Way<'a>,
+    matches: Vec<&'a HttpMatch>,
 }
 
 /// A way around a check, or the fact that the search for one has ended early.
@@ -349,27 +360,31 @@ pub(super) fn compare(
                 continue;
             }
             let both = [matcher, &received[position]];
-            let exceptions = exceptions.get_or_insert_with(|| protected.exceptions(ways, steps));
-            let mut taken = Vec::new();
+            let mut shielded = Vec::new();
             let mut as_written = Vec::new();
-            for (beside, route) in &*exceptions {
-                taken.extend(beside.taken_by(route, both));
-            }
             for earlier in way.earlier() {
-                let path = way.taken_by(earlier, both);
+                let path = way.taken_by(&earlier.matcher, both);
                 match path.filter(|path| may_share_path(path, &matcher.path)) {
-                    Some(path) if way.is_shielded_by(earlier, check, steps) => taken.push(path),
+                    Some(path) if way.is_shielded_by(earlier, check, steps) => shielded.push(path),
                     path => as_written.extend(path),
                 }
             }
-            *steps += way.position + exceptions.len();
+            *steps += way.position;
             let paths = both.map(|matcher| &matcher.path);
-            let mut taken: Vec<_> = taken.iter().collect();
-            // The copies of a match are one way.
-            if has_path(paths, &taken, steps)
-                && way.avoids_expressions(both, &taken, steps)
-                && found.insert((way.host_key(), &way.route().id))
-            {
+            for list in exceptions.get_or_insert_with(|| protected.exceptions(ways, steps)) {
+                *steps += list.matches.len();
+                let mut excepted = Vec::new();
+                for exception in &list.matches {
+                    excepted.extend(list.of.taken_by(exception, both));
+                }
+                let mut taken: Vec<_> = excepted.iter().chain(&shielded).collect();
+                if !has_path(paths, &taken, steps) || !way.avoids_expressions(both, &taken, steps) {
+                    continue;
+                }
+                // The copies of a match are one way.
+                if !found.insert((way.host_key(), &way.route().id)) {
+                    break;
+                }
                 taken.extend(&as_written);
                 let manner = if takes_line {
                     Manner::SecondLine
@@ -380,7 +395,8 @@ pub(super) fn compare(
                 } else {
                     Manner::Plain
                 };
-                add(way, describe(check, original, way, manner));
+                add(way, describe(check, list.of, way, manner));
+                break;
             }
         }
     }
