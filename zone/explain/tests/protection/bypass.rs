@@ -78,6 +78,22 @@ fn exception_on_one_host_hides_no_way_to_paths_that_another_protects() {
     }
 }
 
+/// `/Admin` passes the routes for `/admin`, of which only one for another backend gets requests.
+#[test]
+fn other_letter_case_is_reported_behind_exempt_and_shadowed_routes() {
+    for (routes, exempt) in [("", "apart"), ("route shadowed b.com /admin;", "")] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write("{type: BackendService, name: other.ns, spec: {ports: [{port: 80, endpoints: [{address: 127.0.1.2, port: 80}]}]}}");
+        let backends = json!([{"name": "other", "port": 80}]);
+        let apart = json!({"matches": prefix("/admin"), "backendRefs": backends});
+        zone.write(&route("apart", &["b.com"], apart));
+        zone.write("route admin a.com /admin");
+        zone.write(format!("{routes} policy staff admin {exempt}").trim());
+        zone.write("route site b.com /");
+        zone.expect_problem(POLICY, "in another letter case or spelling");
+    }
+}
+
 /// A request can have both values, and many backends take the last.
 #[test]
 fn second_hostname_with_another_value_of_a_condition_is_reported() {

@@ -164,12 +164,18 @@ impl<'a> Way<'a> {
         earlier.rule.denies() || earlier.checks().iter().any(|other| route.lacks(other))
     }
 
-    /// Returns whether other spellings of the requests of `earlier` cannot use this way around `check`, or need not.
-    /// A redirect or another backend leaves them to it.
-    fn is_shielded_by(self, earlier: &Route, check: &AccessCheck, steps: &mut usize) -> bool {
+    /// Returns whether other spellings of the requests of the route at `position` cannot use this way around `check`,
+    /// or need not. A redirect or another backend leaves them to it.
+    fn is_shielded_by(self, position: usize, check: &AccessCheck, steps: &mut usize) -> bool {
         let route = self.route();
+        let before = Way { position, ..self };
+        let earlier = before.route();
         let path = &earlier.matcher.path;
-        if self.is_guarded_by(earlier) || !earlier.lacks(check) || shares_backend(earlier, route) {
+        if self.is_guarded_by(earlier) || has_check(earlier, check) {
+            return true;
+        }
+        // It is then a way itself.
+        if shares_backend(earlier, route) && !before.is_shadowed(steps) {
             return true;
         }
         // Each query has other spellings.
@@ -181,8 +187,12 @@ impl<'a> Way<'a> {
 
 /// Returns whether `route` may do without `check`, and does.
 fn is_exempt(route: &Route, check: &AccessCheck) -> bool {
+    !route.lacks(check) && !has_check(route, check)
+}
+
+fn has_check(route: &Route, check: &AccessCheck) -> bool {
     let mut checks = route.checks().iter();
-    !route.lacks(check) && checks.all(|other| other.digest != check.digest)
+    checks.any(|other| other.digest == check.digest)
 }
 
 /// Returns the conditions that several values of a header meet. `Host` and pseudo-headers cannot be repeated.
@@ -362,10 +372,10 @@ pub(super) fn compare(
             let both = [matcher, &received[position]];
             let mut shielded = Vec::new();
             let mut as_written = Vec::new();
-            for earlier in way.earlier() {
+            for (position, earlier) in way.earlier().iter().enumerate() {
                 let path = way.taken_by(&earlier.matcher, both);
                 match path.filter(|path| may_share_path(path, &matcher.path)) {
-                    Some(path) if way.is_shielded_by(earlier, check, steps) => shielded.push(path),
+                    Some(path) if way.is_shielded_by(position, check, steps) => shielded.push(path),
                     path => as_written.extend(path),
                 }
             }
@@ -411,10 +421,7 @@ fn is_open_on_purpose(
     steps: &mut usize,
 ) -> bool {
     let is_exempt = !route.lacks(check);
-    route
-        .checks()
-        .iter()
-        .all(|other| other.digest != check.digest)
+    !has_check(route, check)
         && may_overlap(&route.matcher, &protected.matcher)
         && shares_backend(route, protected)
         && (is_exempt || is_narrower(&route.matcher.path, &protected.matcher.path, steps))
