@@ -175,14 +175,29 @@ impl<'a> Search<'a> {
     ) -> Result<bool, TooComplex> {
         if protected.listener != other.listener
             || protected.rule.namespace != other.rule.namespace
-            || !protected.rule.backends.shares(&other.rule.backends)
-            || protected.rule.answers_itself
             || other.rule.answers_itself
         {
             return Ok(false);
         }
-        Ok(lacks_check(index, other, protected)
-            && !self.is_narrower(&other.requests, &protected.requests)?)
+        let rule = &protected.rule;
+        if !rule.answers_itself {
+            return Ok(rule.backends.shares(&other.rule.backends)
+                && lacks_check(index, other, protected)
+                && !self.is_narrower(&other.requests, &protected.requests)?);
+        }
+        // Without a backend, the check is for the path. The backends of Kuma's kinds, which have no namespace, are unknown.
+        if rule.namespace.is_none()
+            || !rule.backends.is_empty()
+            || !lacks_check(index, other, protected)
+        {
+            return Ok(false);
+        }
+        // A denial leaves its requests to a rule with the same path.
+        let mut steps = 0;
+        let [inner, outer] = [other, protected].map(|entry| &entry.requests.matcher.path);
+        let is_asked_for = is_within(inner, outer, &mut steps);
+        self.spend(steps)?;
+        Ok(!is_asked_for)
     }
 }
 

@@ -67,6 +67,11 @@ impl Backends {
             || all.any(|backend| others.iter().any(|other| may_be_same(backend, other)))
     }
 
+    /// Returns whether none is known.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.served.is_empty()
+    }
+
     /// Returns whether both certainly send requests to one backend.
     pub(crate) fn shares(&self, other: &Self) -> bool {
         !self.served.is_disjoint(&other.served)

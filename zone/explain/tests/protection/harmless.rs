@@ -193,6 +193,26 @@ fn protected_match_may_change_while_a_zone_keeps_its_requests() {
 }
 
 #[test]
+fn protected_rule_may_lose_its_backend_while_a_zone_keeps_its_requests() {
+    let deny = json!([{"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "HTTPRouteFilter", "name": "deny"}}]);
+    // A denial is only a default for a route that has its whole path.
+    for (path, is_loss) in [(r"~.*\.php", false), ("/", false), ("/admin", true)] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(
+            "{type: HTTPRouteFilter, name: deny.ns, spec: {directResponse: {statusCode: 403}}}",
+        );
+        zone.write("route admin * /admin; policy staff admin");
+        zone.write(&format!("route app a.com {path}"));
+        let rule = json!({"matches": prefix("/admin"), "filters": deny, "backendRefs": []});
+        let losses = causes(&zone.write(&route("admin", &[], rule)));
+        assert_eq!(!losses.is_empty(), is_loss, "{path}: {losses:?}");
+        if !is_loss {
+            zone.expect("a.com/admin/x.php 403, a.com/x.php 200");
+        }
+    }
+}
+
+#[test]
 fn rule_loses_nothing_that_a_zone_kept_from_it() {
     let keys = |name: &str| {
         format!(
