@@ -82,6 +82,7 @@ class Report:
     def check(self):
         counts = self.counts()
         assert self.delivered_requests, "no request has reached a backend"
+        print(*self.false_alarms, sep="\n")
         failures = [*self.silent_openings, *self.false_conflicts]
         assert not failures and counts["false_alarms"] <= MAX_FALSE_ALARMS, "\n".join([str(counts), *failures, *self.false_alarms])
 

@@ -82,6 +82,8 @@ class Rule:
     has_filter: bool = False
     # An entry of ACTIONS.
     action: str | None = None
+    # The names of the rules that its policy exempts.
+    exempt: tuple = ()
 
     def matches_action(self, action):
         return not self.action or re.fullmatch(unquote(self.action.lstrip("~")), action) is not None
@@ -100,6 +102,10 @@ class Rule:
     @functools.cache
     def paths(self):
         return set(filter(self.matches_path, PATHS))
+
+    def allows(self, other):
+        """Returns whether `other` may take its requests without its key."""
+        return other.paths() < self.paths() or other.name in self.exempt
 
     def rewritten(self, path):
         return path if self.rewrite is None else self.rewrite.rstrip("/") + path.removeprefix(self.path) or "/"
@@ -121,7 +127,10 @@ class Rule:
             filters.append({"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": self.rewrite}}})
         if self.level:
             targets = [] if self.has_filter else [{"kind": "HTTPRoute", "name": self.name}]
-            documents.append(policy("AuthenticationPolicy", f"{self.name}-{self.level}", *targets, apiKey={"secretRef": {"name": self.level}}))
+            settings = {"apiKey": {"secretRef": {"name": self.level}}}
+            if self.exempt:
+                settings["exemptRoutes"] = [{"kind": "HTTPRoute", "name": name} for name in self.exempt]
+            documents.append(policy("AuthenticationPolicy", f"{self.name}-{self.level}", *targets, **settings))
         if self.level and self.has_filter:
             filters.append({"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "AuthenticationPolicy", "name": f"{self.name}-{self.level}"}})
         rule = {"matches": [{"path": {"type": kind, "value": self.path.lstrip("=~")}}], "filters": filters}
@@ -163,7 +172,8 @@ def random_site(random, prefix):
     # A site with conditions needs over four times as many requests.
     if random.random() < 0.2:
         rules = [dataclasses.replace(rule, action=random.choice([None, *ACTIONS])) for rule in rules]
-    return [dataclasses.replace(rules[0], level="staff", service=rules[0].service or main), *rules[1:]]
+    exempt = (rules[1].name,) if random.random() < 0.25 else ()
+    return [dataclasses.replace(rules[0], level="staff", service=rules[0].service or main, exempt=exempt), *rules[1:]]
 
 
 def separate_rules(random, prefix, main):
@@ -217,16 +227,17 @@ def openings(rules, deliveries):
     by_name = {rule.name: rule for rule in rules}
     served = collections.defaultdict(set)
     for request, (name, _, _) in deliveries.items():
-        served[request.query].add((by_name[name], request.host, request.listener, request.path))
+        served[actions(request.query)].add((by_name[name], request.host, request.listener, request.path))
 
     @functools.cache
     def is_open(protected, path, action):
-        # An exception matches only one spelling of its value.
-        return any(is_open_on_purpose(protected, path, served[query]) for query in served if actions(query) == (action,))
+        return is_open_on_purpose(protected, path, served[(action,)])
 
     for (request, (name, target, page)), protected in itertools.product(deliveries.items(), rules):
         rule = by_name[name]
         if not protected.level or request.level == protected.level or rule.service != protected.service:
+            continue
+        if name in protected.exempt and set(filter(rule.sends, PATHS)) < set(filter(protected.sends, PATHS)):
             continue
         received = target.partition("?")[0]
         # The gateway cannot know which value of a parameter a backend takes, so each one counts.
@@ -239,8 +250,11 @@ def openings(rules, deliveries):
             continue
         sent = (request.path.lower(), SPELLINGS.get(request.path, request.path))
         is_matched = protected.serves(request.host, request.listener) and any(map(protected.matches_path, sent))
-        if is_matched and not rule.paths() < protected.paths():
+        if is_matched and not protected.allows(rule):
             yield request, protected, True
+        elif is_matched and rule.rewritten(request.path) == protected.rewritten(request.path):
+            # It is an exception on this host, whatever the others have.
+            continue
         elif not all(is_open(protected, reading, action) for reading in readings for action in guarded):
             yield request, protected, False
 
@@ -256,11 +270,12 @@ def is_conflict(rules, request):
 
 
 def is_open_on_purpose(protected, path, served):
-    """Returns whether a rule with a narrower path gets requests beside the protected one, and sends `path` to the backend.
-    A third rule may take that path from it, and then answers for it."""
+    """Returns whether a narrower or exempt rule gets requests beside the protected one, and sends `path` to the backend.
+    A third rule may take that path from it, and then answers for it. The protected rule must send it on no host."""
+    if any(rule == protected and protected.rewritten(sent) == path for rule, _, _, sent in served):
+        return False
     for rule, host, listener, sent in served:
         is_beside = protected.serves(host, listener) and rule.service == protected.service and rule.level != protected.level
-        if is_beside and rule.paths() < protected.paths() and protected.rewritten(sent) == rule.rewritten(sent) and rule.sends(path):
-            if not any((protected, host, listener, other) in served for other in PATHS if protected.rewritten(other) == path):
-                return True
+        if is_beside and protected.allows(rule) and protected.rewritten(sent) == rule.rewritten(sent) and rule.sends(path):
+            return True
     return False
