@@ -62,8 +62,8 @@ pub struct Change {
     changes_only_routes: bool,
     /// Whether it is a step of a rotation to a valid mesh CA.
     has_valid_next_ca: bool,
-    /// Whether a resource refers to a `Host`.
-    names_host: bool,
+    /// The names of the `Host` backends that its resources refer to.
+    hosts: BTreeSet<String>,
 }
 
 /// The findings about a change so far.
@@ -123,7 +123,7 @@ impl Change {
         Self {
             changes_only_routes,
             has_valid_next_ca: false,
-            names_host: false,
+            hosts: BTreeSet::new(),
             revision,
             meshes: resources
                 .iter()
@@ -145,10 +145,10 @@ impl Change {
         }
     }
 
-    /// Sets whether a resource of the change refers to a `Host`, which belongs to no namespace.
+    /// Sets the names of the `Host` backends that the change refers to. A `Host` belongs to no namespace.
     #[must_use]
-    pub fn with_host_reference(self, names_host: bool) -> Self {
-        Self { names_host, ..self }
+    pub fn with_hosts(self, hosts: BTreeSet<String>) -> Self {
+        Self { hosts, ..self }
     }
 
     /// Judges the change. `derived` are the tracker's problems for the same evidence. The problem of

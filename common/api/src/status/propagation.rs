@@ -11,6 +11,7 @@ use torii_api_types::status::{
     ControlPlaneRole, ProblemCode, PropagationStatus, ReportedProblem, ServedState, WaitRequest,
 };
 use torii_auth::{AccessVerb, Action, Identity, Target, Validity};
+use torii_resource::gateway_api::{HostAddress, HostBackend};
 use torii_resource::kinds::{Mesh, Secret};
 use torii_resource::{Kind as _, Resource, ResourceKey, Revision, gateway_api, mesh_ca, registry};
 use torii_runtime::clock;
@@ -270,9 +271,10 @@ impl Wait {
             }
         }
         let is_rotation = resources.keys().any(|key| has_valid_next_ca(view, key));
-        let names_host = resources
-            .values()
-            .any(|(resource, _)| refers_to_host(resource));
+        let written = resources.values();
+        let hosts = written
+            .flat_map(|(resource, _)| host_names(resource))
+            .collect();
         let mut users = certificate_users(view, resources.keys());
         let scopes: Vec<_> = resources
             .into_values()
@@ -308,15 +310,26 @@ impl Wait {
                 *require_all_zones,
             )
             .with_valid_next_ca(is_rotation)
-            .with_host_reference(names_host),
+            .with_hosts(hosts),
         )
     }
 }
 
-fn refers_to_host(resource: &Resource) -> bool {
-    gateway_api::is_kind(resource.key.kind.as_str())
-        && serde_json::from_slice(&resource.spec)
-            .is_ok_and(|spec| !gateway_api::host_references(&spec).is_empty())
+/// Returns the names and addresses of the `Host` backends of a resource, as problems have them.
+fn host_names(resource: &Resource) -> Vec<String> {
+    let mut names = Vec::new();
+    if gateway_api::is_kind(resource.key.kind.as_str())
+        && let Ok(spec) = serde_json::from_slice(&resource.spec)
+    {
+        for reference in gateway_api::host_references(&spec) {
+            let name = reference["name"].as_str().unwrap_or_default();
+            if let Ok(host) = HostBackend::parse(name, reference["port"].as_u64()) {
+                let (HostAddress::Tcp(name, _) | HostAddress::Unix(name)) = host.address;
+                names.push(name);
+            }
+        }
+    }
+    names
 }
 
 /// Returns whether a resource is a Secret of its mesh's enabled CA, and no longer the first version.

@@ -46,7 +46,7 @@ impl<'a> ConfinedChange<'a> {
         };
         let kind = key.kind.as_str();
         if kind == gateway_api::HOST_KIND && problem.code == ProblemCode::InvalidConfiguration {
-            return self.change.names_host;
+            return self.change.hosts.contains(&key.name);
         }
         let Some((_, namespace)) = gateway_api::original_name(kind, &key.name).rsplit_once('.')
         else {

@@ -204,17 +204,17 @@ fn rejected_listener_does_not_fail_the_wait_for_a_key() {
 
 /// Another team's listener can take the port of a `Host` at any time.
 #[test]
-fn error_of_a_host_fails_only_a_wait_for_a_resource_that_names_one() {
+fn error_of_a_host_fails_only_a_wait_for_a_resource_that_names_it() {
     let route = parse("{type: HTTPRoute, name: app.bank, spec: {parentRefs: [{name: edge}]}}");
     let code = ProblemCode::InvalidConfiguration;
-    for names_host in [false, true] {
+    for (host, is_caused) in [("127.0.0.7", false), ("127.0.0.1", true)] {
         let problem = error(code.clone(), &ResourceKey::new("Host", "", "127.0.0.1"));
         let reports = Reports::new([east_with_problem(problem)]);
         let written = vec![(reports.scope(&route), WriteKind::Changed)];
         let change = Change::new(route.modified.revision.0, written, Some(&[]), false);
-        let status = reports.propagation(&change.with_host_reference(names_host));
+        let status = reports.propagation(&change.with_hosts([host.to_owned()].into()));
         let mut errors = status.problems.iter().filter(|problem| problem.is_error());
         let is_blamed = errors.any(|problem| problem.code == code);
-        assert_eq!(is_blamed, names_host, "{status:?}");
+        assert_eq!(is_blamed, is_caused, "{status:?}");
     }
 }
