@@ -177,17 +177,16 @@ fn exception_for_an_expression_on_a_header_is_reported() {
         matches[0][field] = json!([{"type": "RegularExpression", "name": "a", "value": "view.*"}]);
         route("view", &["a.com"], json!({"matches": matches}))
     };
-    for (path, policy) in [
-        ("/admin", "policy staff admin view"),
-        ("/admin", "policy staff edge view"),
-        ("/admin/users", "policy staff admin"),
-    ] {
+    for policy in ["policy staff admin view", "policy staff edge view"] {
         let mut zone = Zone::new("HTTPRoute");
         zone.write(&format!("route admin a.com /admin; {policy}"));
-        zone.write(&view(path, "queryParams"));
-        assert_eq!(zone.problems(), [""; 0], "{path} {policy}");
-        zone.write(&view(path, "headers"));
+        zone.write(&view("/admin", "queryParams"));
+        assert_eq!(zone.problems(), [""; 0], "{policy}");
+        zone.write(&view("/admin", "headers"));
         zone.expect_problem(POLICY, "match that header exactly");
+        // A webhook has a path of its own, and a signature that no exact value matches.
+        zone.write(&view("/admin/hook", "headers"));
+        assert_eq!(zone.problems(), [""; 0], "{policy}");
     }
     // These are no exceptions: the protected rule gets all its requests.
     for path in ["/", "/admin", "/shop"] {

@@ -141,12 +141,13 @@ impl<'a> Way<'a> {
             && !repetitions(&route.matcher).iter().all(is_refused)
     }
 
-    /// Returns whether it is an exception from `protected` only for the values of a header that match an expression.
+    /// Returns whether only a header that it matches by an expression keeps it from all requests of `protected`.
     /// No host refuses a second line: Envoy can ask whether any line matches, but not whether one does not.
     fn takes_second_line(self, check: &AccessCheck, protected: &Route, steps: &mut usize) -> bool {
         let route = self.route();
         header_expressions(&route.matcher).any(|header| !protected.matcher.headers.contains(header))
             && is_open_on_purpose(route, protected, check, steps)
+            && !is_narrower(&route.matcher.path, &protected.matcher.path, steps)
     }
 
     /// Returns whether it is a copy of a later match whose own path has become a condition.
