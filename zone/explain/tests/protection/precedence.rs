@@ -212,6 +212,21 @@ fn filters_protect_like_policies() {
 }
 
 #[test]
+fn policy_of_a_denial_reports_route_of_another_namespace() {
+    let deny = json!([{"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "HTTPRouteFilter", "name": "deny"}}]);
+    let rule = json!({"matches": prefix("/admin"), "filters": deny, "backendRefs": []});
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}}");
+    zone.write("{type: HTTPRouteFilter, name: deny.ns, spec: {directResponse: {statusCode: 403}}}");
+    zone.write(&route("admin", &[], rule));
+    zone.write("policy staff admin");
+
+    zone.write("{type: ReferenceGrant, name: guests.ns, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: guest}], to: [{group: '', kind: Service}]}}");
+    zone.write(&route("site.guest", &["b.com"], json!({})));
+    zone.expect_problem("Error AuthorizationPolicy staff.ns", "another namespace");
+}
+
+#[test]
 fn part_of_protected_rule_keeps_its_rewrite() {
     for (replacement, expected) in [("/", "/x.php"), ("/staff", "/staff/x.php")] {
         let rewrite = json!({"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": replacement}}});

@@ -211,7 +211,7 @@ impl<'a> Search<'a> {
             }
         }
         if route.namespace() != rival.namespace() {
-            if !route.rule.denies() {
+            if lacked_check(route, rival).is_some() {
                 self.report_other_namespace(avoided, whole, report);
             }
             return None;
@@ -299,16 +299,17 @@ impl<'a> Search<'a> {
 
 /// Returns the first check or denial of `route` without which `other` would reach one of its backends.
 fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
-    let mut reached = other.rule.action.clusters().peekable();
-    reached.peek()?;
-    if route.rule.denies() {
-        return Some(&route.source);
-    }
+    other.rule.action.clusters().next()?;
+    lacked_check(route, other).or_else(|| route.rule.denies().then_some(&route.source))
+}
+
+/// Returns the first check of `route` that `other` lacks, unless `other` has only other backends.
+fn lacked_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
     let check = route.checks().iter().find(|check| other.lacks(check))?;
     let backends: Vec<_> = backends(route).collect();
     let is_backend = |cluster: &Arc<str>| servers(cluster).any(|name| backends.contains(&name));
     // Without a backend, the check is for the path, whoever serves it.
-    (backends.is_empty() || reached.any(is_backend)).then_some(&check.source)
+    (backends.is_empty() || other.rule.action.clusters().any(is_backend)).then_some(&check.source)
 }
 
 /// An open route leaves other spellings of its query, and other letter cases of its expression, to later routes. Only a
