@@ -168,7 +168,7 @@ controlPlane:
     enabled: false
     # Secret with the key file that encrypts the backups, in the key `backup.keys`. Required if backups are enabled.
     keySecretName: ""
-    # Time between backups.
+    # Time between backups, for example `6h` or `7d`.
     interval: 24h
     # Number of backups that each pod keeps.
     keep: 7
