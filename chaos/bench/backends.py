@@ -181,7 +181,7 @@ def main():
     parser.add_argument("events", nargs="*", metavar="EVENT", help=f"by default all: {', '.join([*EVENTS, *OUTAGES])}")
     parser.add_argument("--peers", nargs="*", default=list(PRODUCTS)[1:], choices=list(PRODUCTS)[1:])
     parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3])
-    parser.add_argument("--jobs", type=int, default=8, help="pairs of an event and a product that run at once")
+    parser.add_argument("--jobs", type=int, default=8, help="pairs of an event and a product that run at once; over 5 for each core overloads the TLS and gRPC events")
     parser.add_argument("--verbose", action="store_true", help="show how and when requests failed")
     parser.add_argument("--inside", help=argparse.SUPPRESS)
     args = parser.parse_args()
