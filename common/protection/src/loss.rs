@@ -13,6 +13,7 @@ use crate::listener::Listener;
 use crate::overlap::{covers_path, implies_conditions};
 use crate::policy::Restriction;
 use crate::report::{Loss, LossCause, Taker};
+use crate::retain::retained_key;
 use crate::route::{ANY, RouteMatch, compare_specificity};
 use crate::search::{Search, TooComplex};
 
@@ -381,6 +382,21 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// Returns whether the requests of `entry` had `policy` before the change, or were retained for it.
+    fn had_policy(&self, entry: &RouteMatch, policy: &Restriction) -> bool {
+        for old in matches_of(self.before, &entry.rule.route) {
+            let mut restrictions = self.before.restrictions(old).into_iter();
+            if old.requests == entry.requests && restrictions.any(|other| other.is_like(policy)) {
+                return true;
+            }
+        }
+        let key = retained_key(policy.key(), self.before);
+        self.before.retained.get(&key).is_some_and(|retained| {
+            let mut matches = retained.matches.iter();
+            matches.any(|lost| lost.requests == entry.requests)
+        })
+    }
+
     /// Reports a newly restricted match whose requests all go to a route without the restriction.
     fn find_shadowing(
         &self,
@@ -407,7 +423,11 @@ impl Search<'_> {
             // Otherwise a team could close the older route of another.
             let is_own = (&other.rule.namespace, other.rule.is_global)
                 == (&new.rule.namespace, new.rule.is_global);
+            // Requests that were always open, and go to another backend, have lost nothing.
+            let is_exposed = other.rule.backends.may_share(&new.rule.backends.all)
+                || self.had_policy(other, policy);
             if is_own
+                && is_exposed
                 && !policy.is_filter()
                 && compare_specificity(&other.requests, requests).is_eq()
             {

@@ -225,7 +225,7 @@ fn retaining_policies(
 }
 
 /// The name is short whatever that of the policy, and a zone's differs from the global control plane's.
-fn retained_key(policy: &ResourceKey, index: &ProtectionIndex) -> ResourceKey {
+pub(crate) fn retained_key(policy: &ResourceKey, index: &ProtectionIndex) -> ResourceKey {
     let kind = policy.kind.as_str();
     let digest = blake3::hash(format!("{kind}/{}/{}", policy.name, index.is_zone()).as_bytes());
     let namespace = original_name(kind, &policy.name)

@@ -137,6 +137,34 @@ fn retired_path_may_fall_to_a_site_with_other_backends() {
 }
 
 #[test]
+fn rule_that_loses_a_tie_to_another_backend_closes_only_what_was_protected() {
+    let next = |path: &str| {
+        let backends = json!([{"name": "next", "port": 80}]);
+        let rule = json!({"matches": prefix(path), "backendRefs": backends});
+        route("new", &["a.com"], rule)
+    };
+    let tied = next("/admin");
+    for [first, second] in [[&*tied, "policy staff new"], ["policy staff new", &tied]] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write("route admin a.com /admin");
+        zone.write(first);
+        assert_eq!(causes(&zone.write(second)), [Takeover]);
+        zone.expect("a.com/admin 200");
+        zone.expect_problem("Warning HTTPRoute new.ns", "can never match");
+        zone.write(&next("/staff"));
+        zone.expect("a.com/admin 200, a.com/staff 403");
+
+        // Here the policy moves away from the rule that wins the tie.
+        let mut zone = with_admin("HTTPRoute");
+        zone.write(first);
+        zone.write(second);
+        zone.expect("a.com/admin 500");
+        zone.write("-route admin");
+        zone.expect("a.com/admin 403");
+    }
+}
+
+#[test]
 fn gateway_that_returns_under_another_name_is_a_loss() {
     let mut zone = Zone::new("HTTPRoute");
     zone.write("route app a.com /; policy all edge");
