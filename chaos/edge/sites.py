@@ -260,18 +260,13 @@ def openings(rules, deliveries):
 
 
 def is_conflict(rules, request):
-    """Returns whether rules with different keys match a request, or an open and a protected one with the same match and
-    different backends. Only then may the gateway answer it with 500. `torii` refuses the latter, but `kubectl` stores it."""
-    matched = []
+    """Returns whether rules with different keys match a request. Only then may the gateway answer it with 500."""
+    levels = set()
     for rule in rules:
         is_matched = rule.serves(request.host, request.listener) and rule.matches_path(request.path)
-        if is_matched and any(map(rule.matches_action, actions(request.query))):
-            matched.append(rule)
-    for protected, other in itertools.product(matched, repeat=2):
-        is_tie = (protected.path, protected.action) == (other.path, other.action) and protected.service != other.service
-        if protected.level and other.level != protected.level and (other.level or is_tie):
-            return True
-    return False
+        if rule.level and is_matched and any(map(rule.matches_action, actions(request.query))):
+            levels.add(rule.level)
+    return len(levels) > 1
 
 
 def is_open_on_purpose(protected, path, served):
