@@ -124,7 +124,7 @@ spec: {{ {spec} }}
     // With the reference, the zone's own status would not accept the class.
     let stored = || fixture.zone("get gatewayclass torii -o yaml", "");
     fixture.wait_for(stored, |class| !class.contains("parametersRef"));
-    fixture.wait_for_output(kinds, "Deployment MeshAccessLog");
+    fixture.wait_for_output(kinds, "Deployment PodDisruptionBudget MeshAccessLog");
     fixture.wait_for_output(
         "get service edge-torii -o jsonpath={.spec.type}",
         "NodePort",
@@ -133,12 +133,19 @@ spec: {{ {spec} }}
         &condition("meshaccesslog edge-torii", "Accepted", "status"),
         "True",
     );
-    // As an autoscaler would.
-    fixture.run("scale deployment edge-torii --replicas=2");
     fixture.apply(&manifest("default", "small", "accessLog: Disabled"));
     fixture.wait_for_output(kinds, "Deployment PodDisruptionBudget");
-    fixture.run("scale deployment edge-torii --replicas=1");
-    fixture.wait_for_output(kinds, "Deployment");
+    // As an autoscaler would.
+    for (replicas, expected) in [
+        (1, "Deployment"),
+        (2, "Deployment PodDisruptionBudget"),
+        (1, "Deployment"),
+    ] {
+        fixture.run(&format!(
+            "scale deployment edge-torii --replicas={replicas}"
+        ));
+        fixture.wait_for_output(kinds, expected);
+    }
     for invalid in [
         "disruptionBudget: { maxUnavailable: 0 }",
         "disruptionBudget: { maxUnavailable: 0% }",
