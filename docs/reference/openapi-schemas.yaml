@@ -1122,7 +1122,6 @@ components:
       - zone
       - programmed
       - reason
-      - invalidListeners
       - attachedRoutes
       - addresses
       properties:
@@ -3585,7 +3584,6 @@ components:
       - resources
       - message
       - revision
-      - isServedWithoutLogs
       properties:
         typeUrl:
           type: string

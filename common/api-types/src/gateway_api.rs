@@ -238,6 +238,7 @@ pub struct GatewayInZone {
     /// The reason of the `Programmed` condition.
     pub reason: String,
     /// The names of its listeners that are not programmed.
+    #[serde(default)]
     pub invalid_listeners: Vec<String>,
     /// The number of routes of each listener, added up.
     pub attached_routes: u32,

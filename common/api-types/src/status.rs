@@ -401,6 +401,7 @@ pub struct ReportedRejection {
     /// Revision that was being sent.
     pub revision: u64,
     /// Whether Envoy has accepted the same version without its logs and tracing.
+    #[serde(default)]
     pub is_served_without_logs: bool,
 }
 
@@ -470,5 +471,18 @@ impl From<wire::Rejection> for ReportedRejection {
             revision: rejection.revision,
             is_served_without_logs: rejection.is_served_without_logs,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `make test-upgrade` has no rejection.
+    #[test]
+    fn reads_rejection_from_older_control_plane() {
+        let text = r#"{"typeUrl": "", "resources": [], "message": "invalid", "revision": 7}"#;
+        let rejection: ReportedRejection = serde_json::from_str(text).unwrap();
+        assert!(!rejection.is_served_without_logs);
     }
 }
