@@ -134,22 +134,17 @@ impl<'a> Evaluation<'a> {
         parent: Option<&ParentRef>,
     ) -> Self {
         let mut evaluation = Self::of_content(evidence, scope, parent);
-        let mut problems = Vec::new();
+        let mut findings = Vec::new();
         for (zone, proxies) in &evaluation.selected {
-            match evaluation.zone_problem(zone, !proxies.is_empty()) {
-                Some(problem) if !zone.reports_proxies() || report_error(zone).is_some() => {
-                    problems.push(problem)
-                }
-                problem => problems.extend(
-                    problem
-                        .into_iter()
-                        .chain(evaluation.proxy_problems(zone, proxies)),
-                ),
+            let problem = evaluation.zone_problem(zone, !proxies.is_empty());
+            let hides_proxies =
+                problem.is_some() && (!zone.reports_proxies() || report_error(zone).is_some());
+            findings.extend(problem.map(Finding::new));
+            if !hides_proxies {
+                findings.extend(evaluation.proxy_findings(zone, proxies));
             }
         }
-        evaluation
-            .findings
-            .extend(problems.into_iter().map(Finding::new));
+        evaluation.findings.extend(findings);
         if evaluation.state() == ServedState::Served && !evaluation.has_confirmation() {
             let problem =
                 ReportedProblem::warning(ProblemCode::NoProxies, "it changes no running proxy");

@@ -2,10 +2,11 @@
 
 use torii_api_types::gateway_api::reason;
 use torii_api_types::status::{
-    ProblemCode, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone, ZoneKind,
+    ProblemCode, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone, ServedState,
+    ZoneKind,
 };
 
-use super::{Evaluation, sync_errors};
+use super::{Evaluation, Finding, sync_errors};
 use crate::evidence::{ProxyHealth, report_error};
 
 impl Evaluation<'_> {
@@ -61,15 +62,16 @@ impl Evaluation<'_> {
     }
 
     /// Returns why the selected proxies of a reporting zone do not confirm the resource.
-    pub(super) fn proxy_problems(
+    pub(super) fn proxy_findings(
         &self,
         zone: &ReportedZone,
         proxies: &[&ReportedProxy],
-    ) -> Vec<ReportedProblem> {
+    ) -> Vec<Finding> {
         let evidence = self.evidence;
         let scope = self.scope;
         let mut problems = Vec::new();
         let mut pending = Vec::new();
+        let mut findings = Vec::new();
         for proxy in proxies {
             let reported = evidence
                 .of_proxy(&zone.name, proxy)
@@ -90,15 +92,33 @@ impl Evaluation<'_> {
                     }
                     problem
                 });
+            let works = |other: &&ReportedProxy| evidence.health(other) == ProxyHealth::Working;
+            let works_like_it =
+                |other: &&ReportedProxy| other.services == proxy.services && works(other);
             // A rolling update must not change the state of thousands of routes.
             let has_replica = || {
-                proxies.iter().any(|other| {
-                    (!scope.needs_gateway() || other.services == proxy.services)
-                        && evidence.health(other) == ProxyHealth::Working
-                })
+                if scope.needs_gateway() {
+                    proxies.iter().any(works_like_it)
+                } else {
+                    proxies.iter().any(works)
+                }
             };
             match evidence.health(proxy) {
                 ProxyHealth::Starting | ProxyHealth::JustDisconnected if has_replica() => {}
+                // Behind a partition it serves on, and only a version that it lacks is known to be missing.
+                ProxyHealth::Disconnected
+                    if proxy.r#type == ReportedProxyType::BuiltinGateway
+                        && !(1..scope.revision).contains(&proxy.acknowledged)
+                        && proxies.iter().any(works_like_it) =>
+                {
+                    for problem in reported.filter(ReportedProblem::is_error) {
+                        let mut finding = Finding::new(problem);
+                        if finding.problem.code == ProblemCode::ProxyDisconnected {
+                            finding.state = ServedState::Unknown;
+                        }
+                        findings.push(finding);
+                    }
+                }
                 ProxyHealth::Rejecting if !self.is_rejected_by(proxy) => {}
                 ProxyHealth::Retrying if scope.has_own_rejections() => {}
                 ProxyHealth::Unresponsive if scope.is_uncertain(proxy) => {}
@@ -159,6 +179,7 @@ impl Evaluation<'_> {
                     .in_zone(&zone.name),
             );
         }
-        problems
+        findings.extend(problems.into_iter().map(Finding::new));
+        findings
     }
 }

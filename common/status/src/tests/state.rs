@@ -41,6 +41,7 @@ fn conditions(tracker: &StatusTracker, id: &ApiObjectId) -> Vec<String> {
 
 #[test]
 fn state_follows_selected_proxies() {
+    const UNSEEN: (ServedState, ServedReason) = (Unknown, ProxyDisconnected);
     let edge = |name: &str, state| gateway("edge", name, state);
     let working = || edge("a", Acknowledged);
     let starting = || ReportedProxy {
@@ -50,6 +51,10 @@ fn state_follows_selected_proxies() {
     let lost = |seconds_ago: u64| ReportedProxy {
         disconnected_since_unix_ms: NOW - seconds_ago * 1000,
         ..edge("b", Disconnected)
+    };
+    let lost_at = |acknowledged| ReportedProxy {
+        acknowledged,
+        ..lost(9)
     };
     for (mut proxies, expected, counts) in [
         (Vec::new(), (NotServed, NoProxies), (0, 0)),
@@ -63,6 +68,9 @@ fn state_follows_selected_proxies() {
         // A rolling update changes no state while a replica works.
         (vec![working(), starting()], HEALTHY, (1, 2)),
         (vec![working(), lost(1)], HEALTHY, (1, 2)),
+        // A proxy behind a partition may still serve what it has acknowledged, but nothing newer.
+        (vec![working(), lost_at(REVISION)], UNSEEN, (1, 2)),
+        (vec![working(), lost_at(0)], UNSEEN, (1, 2)),
         (
             vec![working(), lost(9)],
             (NotServed, ProxyDisconnected),
