@@ -388,7 +388,7 @@ SUITES = [
     Suite(
         "kubernetes-nodes",
         "on real clusters: random disruptions of three nodes behind a load balancer, counted in target/bench/kubernetes-nodes.json "
-        "(EVENTS=20 for each installation; SEED=1; INSTALLATIONS='nodes zone_nodes'; BIN_DIR=directory)",
+        "(EVENTS=20 for each installation, or their names; SEED=1; INSTALLATIONS='nodes zone_nodes'; BIN_DIR=directory)",
         'export TORII_NODES_EVENTS="${EVENTS:-20}" TORII_NODES_SEED="$SEED" TORII_NODES_RESULTS="$PWD/target/bench/kubernetes-nodes.json" && '
         f'rm -f "$TORII_NODES_RESULTS" && {RUN_SCENARIOS}="${{INSTALLATIONS:-nodes zone_nodes}}"',
         inputs=f"{KUBERNETES} {GATEWAY_API}",

@@ -6,6 +6,7 @@ import itertools
 from chaos.harness.files import REPO_ROOT
 from chaos.kubernetes.zones import GLOBAL_NAMESPACE
 
+GATEWAY_PODS = "gateway.networking.k8s.io/gateway-name=edge"
 DRAIN = "--ignore-daemonsets --delete-emptydir-data --timeout=5m"
 # The registry has the same images under this tag and under the chart's.
 TAGS = itertools.cycle(["0.0.1", ""])
@@ -72,10 +73,24 @@ def partition(others):
 @contextlib.contextmanager
 def cut_off_without_gateway(cluster, node):
     """The control plane on the node keeps its Lease, and loses all proxies."""
-    cluster.kubectl(f"drain {node} {DRAIN} --pod-selector=gateway.networking.k8s.io/gateway-name=edge")
+    cluster.kubectl(f"drain {node} {DRAIN} --pod-selector={GATEWAY_PODS}")
     with cluster.workers[node].cut_off("peers"):
         yield
     cluster.kubectl(f"uncordon {node}")
+
+
+@contextlib.contextmanager
+def cut_off_with_gateway(cluster, node):
+    """Each side of the partition has one of the two proxies, so their number does not show which side is cut off."""
+    occupied = cluster.kubectl(f"get pods --selector={GATEWAY_PODS} --output=jsonpath={{.items[*].spec.nodeName}}").stdout.split()
+    if node not in occupied:
+        others = " ".join(name for name in cluster.workers if name != node)
+        cluster.kubectl(f"cordon {others}")
+        cluster.kubectl(f"drain {occupied[0]} {DRAIN} --pod-selector={GATEWAY_PODS}")
+        cluster.kubectl("rollout status deployment edge-torii --timeout=5m")
+        cluster.kubectl(f"uncordon {others}")
+    with cluster.workers[node].cut_off("peers"):
+        yield
 
 
 PLANNED = {"drain": drain, "rollout": rollout, "upgrade": upgrade}
@@ -84,5 +99,7 @@ FAULTS = {
     "replacement": replacement,
     "api-outage": api_outage,
     "cut-leader": cut_off_without_gateway,
-    **{f"cut-{others}": partition(others) for others in ("all", "api", "peers")},
+    "cut-leader-and-gateway": cut_off_with_gateway,
+    "cut-gateway": cut_off_with_gateway,
+    **{f"cut-{others}": partition(others) for others in ("all", "api")},
 }

@@ -22,6 +22,8 @@ class Observer:
         self.cluster, self.results, self.wrong_conditions = cluster, [], []
         self.streams = [("gateway", gateway, False), ("gateway", gateway, True), *[("plain", plain, False)] * 2]
         self.stopping = threading.Event()
+        # Whether a gateway pod is in service, but cut off from the control plane. Nothing then shows whether it works.
+        self.has_unseen_proxy = False
         self.threads = [threading.Thread(target=target) for target in (self.send_requests, self.check_conditions)]
 
     def __enter__(self):
@@ -64,7 +66,7 @@ class Observer:
         [parent] = self.cluster.api.get(f"{GATEWAY_API}/namespaces/default/httproutes/shop")["status"]["parents"]
         conditions = parent["conditions"] + self.cluster.api.get(gateway_path("edge"))["status"]["conditions"]
         claims = ("Accepted", "Programmed", "ResolvedRefs", "Served", "torii.io/Served")
-        return [f"{found['type']}: {found['message']}" for found in conditions if found["type"] in claims and found["status"] != "True"]
+        return [found for found in conditions if found["type"] in claims and found["status"] != "True"]
 
     def check_conditions(self):
         wrong_since = None
@@ -77,7 +79,8 @@ class Observer:
                 red = None
             outcomes = self.outcomes("gateway", now - WINDOW_SECONDS)
             share = sum(map(bool, outcomes)) / max(len(outcomes), 1)
-            if red is None or (share > 0 if red else share <= 0.2):
+            says_unseen = red and all((found["status"], found["reason"]) == ("Unknown", "ProxyDisconnected") for found in red)
+            if red is None or (says_unseen and self.has_unseen_proxy) or (share > 0 if red else share <= 0.2):
                 wrong_since = None
             elif wrong_since is None:
                 wrong_since = now

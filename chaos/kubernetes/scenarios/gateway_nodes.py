@@ -1,7 +1,8 @@
 """On three nodes behind a load balancer with health checks, a Gateway outlasts random disruptions.
 
 TORII_NODES_EVENTS is the number of events for each installation, and TORII_NODES_SEED chooses them. The first two are
-always the drain and the crash of the node that has the Lease. The counts are added to the file TORII_NODES_RESULTS.
+always the drain and the crash of the node that has the Lease. TORII_NODES_EVENTS can also list the events by name.
+The counts are added to the file TORII_NODES_RESULTS.
 """
 
 import collections
@@ -14,13 +15,13 @@ import time
 import pytest
 
 from chaos.kubernetes.chart import SYSTEM_NAMESPACE, load_balancer_address
-from chaos.kubernetes.disruptions import FAULTS, PLANNED
+from chaos.kubernetes.disruptions import FAULTS, PLANNED, cut_off_with_gateway
 from chaos.kubernetes.gateway_api import application, apply, gateway, programmed_address, resource, route
 from chaos.kubernetes.observer import MAX_WRONG_SECONDS, Observer
 from chaos.kubernetes.scenarios.gateway_api_certificate import store_certificate
 
-# A fault lasts long enough for a wrong condition to count.
-FAULT_SECONDS = MAX_WRONG_SECONDS + 20
+# A fault lasts long enough for a wrong condition to count, although the loss of a proxy shows only after 20 s.
+FAULT_SECONDS = MAX_WRONG_SECONDS + 35
 # With fewer, the share of the requests that the balancer sends to a lost node is a matter of chance.
 MIN_FAULTS_FOR_RATIO = 10
 
@@ -40,10 +41,8 @@ def run_events(cluster, installation):
     rng, events = random.Random(f"{seed} {installation}"), []
     with start_gateway(cluster) as observer:
         assert recovers(cluster, observer)
-        for name in choose_events(rng, int(os.environ.get("TORII_NODES_EVENTS") or 2)):
-            # Half of the events hit the node that matters most.
-            hits_leader = len(events) < 2 or name == "cut-leader" or rng.random() < 0.5
-            node = leader_node(cluster) if hits_leader else rng.choice(sorted(cluster.workers))
+        for name in choose_events(rng, os.environ.get("TORII_NODES_EVENTS") or "2"):
+            node = choose_node(cluster, rng, name, len(events))
             events.append(run_event(cluster, observer, name, node) | {"installation": installation, "seed": seed})
             print(f"  {json.dumps(events[-1])}", flush=True)
             if not events[-1]["recovered"]:
@@ -55,14 +54,26 @@ def run_events(cluster, installation):
         assert totals["crash_failure_ratio"] <= 1, totals
 
 
-def choose_events(rng, number):
+def choose_events(rng, wanted):
     """Every kind comes once before any is repeated."""
-    names = ["drain", "crash"]
+    if not wanted.isdigit():
+        return wanted.split()
+    names, number = ["drain", "crash"], int(wanted)
     others = [name for name in PLANNED | FAULTS if name not in names]
     while len(names) < number:
         names += rng.sample(others, len(others))
         others = list(PLANNED | FAULTS)
     return names[:number]
+
+
+def choose_node(cluster, rng, event, index):
+    leader = leader_node(cluster)
+    if event == "cut-gateway":
+        return rng.choice(sorted(set(cluster.workers) - {leader}))
+    # Half of the other events hit the node that matters most.
+    if index < 2 or event.startswith("cut-leader") or rng.random() < 0.5:
+        return leader
+    return rng.choice(sorted(cluster.workers))
 
 
 def start_gateway(cluster):
@@ -83,10 +94,12 @@ def leader_node(cluster):
 def run_event(cluster, observer, name, node):
     start, wrong = time.monotonic(), len(observer.wrong_conditions)
     with (PLANNED | FAULTS)[name](cluster, node):
+        observer.has_unseen_proxy = FAULTS.get(name) is cut_off_with_gateway
         # A proxy with stale endpoints looks healthy until the pods move: at once, and after Kubernetes has noticed the fault.
         for seconds in (60, FAULT_SECONDS - 60) if name in FAULTS else (0,):
             cluster.kubectl("rollout restart deployment shop", check=name != "api-outage")
             time.sleep(seconds)
+    observer.has_unseen_proxy = False
     recovered = recovers(cluster, observer)
     return {
         "event": name,
