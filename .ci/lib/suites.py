@@ -34,7 +34,9 @@ ROLLOUTS = "common/rollout common/api/src/rollouts* zone/src/rollouts* zone/src/
 KUBERNETES = f"zone/kube/src deploy/helm deploy/container chaos/kubernetes {HARNESS}"
 GATEWAY_API = "common/gateway-api/src docs/tutorials/gateway-api.md"
 PACKAGES = "deploy/package deploy/systemd cli/Cargo.toml zone/kube/Cargo.toml"
+HOSTS = "deploy/host cli/src/commands/run* cli/src/commands/host*"
 
+BUILD_PACKAGES = '$BUILD -p torii-kube && PROFILE=dev TEST_ENVOY="$TORII_ENVOY" deploy/package/dist.sh'
 TEST = "$CARGO test --workspace --test"
 NEXTEST = ".ci/test --workspace"
 # The tests that `make test` leaves out, and the parts into which the suites divide them.
@@ -148,7 +150,7 @@ SUITES = [
         "product",
         "generated histories of all features and faults (SEED=n; HISTORIES=n or MINUTES=n; HISTORY=file; KNOWN=ID; ARGS=--help; BIN_DIR=directory)",
         f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/product -q -k 'not can_fail' && {RUN_PYTHON} {RUN_PRODUCT}",
-        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} {STATUS} common/api/src common/protection common/reconcile common/store cli/src cli/migrate cli/offline common/cluster global/src zone/src "
+        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} {STATUS} common/api/src common/protection common/reconcile common/store deploy/host cli/src cli/migrate cli/offline common/cluster global/src zone/src "
         "zone/ads/src zone/agent common/gateway-api/src",
         seconds=300,
         needs=("root", "nftables"),
@@ -196,7 +198,7 @@ SUITES = [
         "the costlier tests of whole deployments: examples, policies, members, credentials and zones of three nodes",
         f"{LEFT_OUT}{END_TO_END_TESTS}'",
         inputs=f"cli/src cli/migrate cli/offline cli/tests/e2e common/api/src common/auth common/store {KDS} common/cluster global/src zone/src zone/ads/src zone/agent "
-        f"{ROUTING} deploy/local deploy/examples {ENVOY} .config/nextest.toml",
+        f"{ROUTING} deploy/host deploy/local deploy/examples {ENVOY} .config/nextest.toml",
         seconds=400,
         needs=("root", "nftables", "a memory cgroup", "chromium", "curl", "nginx", "openssl", "python3"),
     ),
@@ -285,13 +287,22 @@ SUITES = [
     ),
     Suite(
         "package",
-        "package the debug binaries, install the Debian package, and grow the installation",
-        '$BUILD -p torii-kube && PROFILE=dev TEST_ENVOY="$TORII_ENVOY" deploy/package/dist.sh && '
-        'deploy/package/check.sh "$OUT/package" && '
-        f'TORII_TEST_PACKAGE="$(realpath "$OUT"/package/torii_*.deb)" {NEXTEST} --test e2e --profile all installation_grows',
-        inputs=f"{PACKAGES} cli/src/commands/run* cli/tests/e2e/docs/install* docs/install/one-command.md",
-        seconds=210,
-        needs=("root", "dpkg", "nftables", "curl"),
+        "package the debug binaries, and install the Debian package",
+        f'{BUILD_PACKAGES} && deploy/package/check.sh "$OUT/package"',
+        inputs=f"{PACKAGES} {HOSTS}",
+        seconds=150,
+        needs=("root", "dpkg", "nftables"),
+    ),
+    Suite(
+        "hosts",
+        "grow three hosts with systemd from the Debian package, and disrupt them, counted in target/bench/hosts.json "
+        "(EVENTS=60, or their names; SEED=1; PACKAGE=file; OTHER_PACKAGE=file of another build)",
+        f'{{ [ -n "$PACKAGE" ] || {{ {BUILD_PACKAGES}; }}; }} && {RUN_PYTHON} chaos/hosts/run.py "${{PACKAGE:-$(echo "$OUT"/package/torii_*.deb)}}" '
+        '--seed="${SEED:-1}" ${OTHER_PACKAGE:+--other-package="$OTHER_PACKAGE"} --events ${EVENTS:-60}',
+        inputs=f"{PACKAGES} {HOSTS} global/src/hosts* common/cluster chaos/hosts {HARNESS} deploy/alerts docs/install/one-command.md",
+        seconds=420,
+        needs=("root", "dpkg", "Go", "a cluster host"),
+        short="EVENTS='power-loss upgrade wipe'",
     ),
     Suite(
         "complexity",
@@ -377,7 +388,7 @@ SUITES = [
         "applications",
         "real applications behind `torii run` and behind Caddy, and failover between two hosts (CASE=expression; BIN_DIR=directory)",
         f'{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/applications -k "$CASE"',
-        inputs=f"cli/src/commands/run* common/gateway-api/src zone/translate zone/render {FAILOVER} chaos/applications {LOCAL_HARNESS} {ENVOY} "
+        inputs=f"{HOSTS} common/gateway-api/src zone/translate zone/render {FAILOVER} chaos/applications {LOCAL_HARNESS} {ENVOY} "
         "README.md docs/guides/traffic/failover.md",
         seconds=240,
         needs=("root", "IPv6", "chromium", "dpkg", "micromamba", "npm"),

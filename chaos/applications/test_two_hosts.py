@@ -48,7 +48,7 @@ def commands_of(page):
 
 
 class Host:
-    """A network namespace with a home directory. `cleanup` stops what it starts."""
+    """A network namespace with a hostname and a home directory. `cleanup` stops what it starts."""
 
     def __init__(self, address, cleanup):
         self.address, self.cleanup = address, cleanup
@@ -56,7 +56,8 @@ class Host:
         self.environment = {"HOME": str(self.home), "PATH": os.environ["PATH"], "TORII_ENVOY": os.environ["TORII_ENVOY"], "TORII_DP_DRAIN_TIME": "1s"}
         namespace = self.home / "net"
         namespace.touch()
-        self.enter = ["nsenter", f"--net={namespace}"]
+        self.name = f"host-{ADDRESSES.index(address) + 1}"
+        self.enter = ["nsenter", f"--net={namespace}", "unshare", "--uts", "sh", "-ec", 'hostname "$0"; exec "$@"', self.name]
         run("unshare", f"--net={namespace}", "ip", "link", "set", "lo", "up")
         cleanup.callback(run, "umount", namespace)
         run("ip", "link", "add", f"to-{address}", "up", "master", BRIDGE, "type", "veth", "peer", "name", "eth0", "netns", namespace)
@@ -119,11 +120,11 @@ def test_two_hosts_cover_for_each_other(hosts, record_property):
     commands, token = commands_of("README.md"), ""
     for address, command in commands:
         if command.startswith("torii run"):
-            hosts[address].start(command.replace("TOKEN", token))
+            hosts[address].start(command.replace("INVITATION", token))
             wait_until(lambda: answer(address) == address, TIMEOUT_SECONDS, 1)
         else:
             token = hosts[address].output_of(command)
-    for zone, other in (("local", second), ("second", first)):
+    for zone, other in ((first.name, second), (second.name, first)):
         wait_until(lambda: f"{other.address}:15443" in first.output_of(f"torii explain https://shop.test/ --zone {zone}"), interval=0.5)
     wait_until(lambda: "pending" not in first.output_of("torii status --check"), interval=0.5)
 
@@ -156,4 +157,4 @@ def test_two_hosts_cover_for_each_other(hosts, record_property):
     wait_until(lambda: all(answer(address) == address for address in ADDRESSES) and "failing over" not in first.output_of("torii status"), 90, 1)
 
     stop(first.application)
-    wait_until(lambda: "failing over to second" in first.output_of("torii status"), 90, 1)
+    wait_until(lambda: f"failing over to {second.name}" in first.output_of("torii status"), 90, 1)

@@ -49,7 +49,9 @@ class Deployment:
     proxies: dict
 
     def save_token(self, name, *arguments, **options):
-        token = output_of(self.torii("generate", *arguments, **options))
+        return self.save_secret(name, output_of(self.torii("generate", *arguments, **options)))
+
+    def save_secret(self, name, token):
         credentials.markers.add(token[-24:])
         path = DIR / f"{name}.token"
         path.touch(mode=0o600)

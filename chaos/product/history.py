@@ -137,7 +137,7 @@ FEATURES = {
         focus={"ZONE": "west"},
     ),
     "three-nodes": Feature(
-        ["kill|freeze|power-off global|node-2|node-3", f"partition global|node-2|node-3 {MANNERS}", "transfer-leader global-1|node-2|node-3", "lag-node"],
+        ["kill|freeze|power-off global|node-2|node-3", f"partition global|node-2|node-3 {MANNERS}", "transfer-leader east|node-2|node-3", "lag-node"],
         first="keep-writing global",
         options=("three-nodes",),
     ),

@@ -114,7 +114,7 @@ class Service(Process):
 
 
 class Hosts(Deployment):
-    """`east` runs `torii run -f`, and `west` and `replica` join it. `history.OPTIONS` describes the variants."""
+    """`east` runs `torii run -f` and has a second proxy, and `west` joins it. `history.OPTIONS` describes the variants."""
 
     zones = ZONES
 
@@ -191,7 +191,7 @@ class Hosts(Deployment):
         """Starts everything, and writes the documents that `initial` has for each owner."""
         self.files.mkdir()
         self.save("base", self.documents.base())
-        flags = ["--zone=east", f"--address={ADDRESSES['east']}", f"--data-dir={self.host('east').disk}"]
+        flags = ["--name=east", f"--address={ADDRESSES['east']}", f"--data-dir={self.host('east').disk}"]
         self.start("east", {"global": "global", "east-zone": "zone", "east-gateway": "dp"}, "run", "-f", self.files, *flags)
         self.add_context("global", self.hosts["east"].disk / "global")
         ca = {"name": "ca", "type": "builtin"}
@@ -206,17 +206,16 @@ class Hosts(Deployment):
             output_of(self.write(owner, documents))
         self.install_west()
         self.add_context("east", self.hosts["east"].disk / "zone")
-        if self.documents.is_kuma:
-            self.start_gateway("replica", "east")
-        else:
-            wait_until(lambda: self.torii("get", "gateway", "edge.platform", at="east").returncode == 0, START_SECONDS, 0.5)
-            self.join("replica", {"replica": "dp"}, "proxy", "replica", "--gateway=platform/edge", at="east")
+        self.start_gateway("replica", "east")
+        if not self.documents.is_kuma:
             for zone in ZONES:
                 services = [self.documents.backend_service(service, zone) for service in self.documents.services()]
                 output_of(self.torii("apply", "-f", "-", documents=services, at=zone))
         for node in self.nodes[1:]:
-            self.join(node, {node: "global"}, "node", f"{node}={ADDRESSES[node]}")
-            wait_until(lambda: node in self.voters(), START_SECONDS, 0.5)
+            token = self.save_secret(f"{node}-join", output_of(self.torii("global", "members", "add", f"{node}={ADDRESSES[node]}")))
+            flags = [f"--join={ADDRESSES['east']}", f"--token-file={token}", f"--data-dir={self.host(node).disk / 'global'}"]
+            self.start(node, {node: "global"}, "global", "run", *flags)
+        wait_until(lambda: len(self.voters()) == len(self.nodes), START_SECONDS, 0.5)
         if "mesh" in self.options:
             self.start_mesh()
 
@@ -224,15 +223,12 @@ class Hosts(Deployment):
         members = json.loads(output_of(self.torii("global" if at == "global" else "zone", "members", "-o=json", at=at)))["members"]
         return [member["name"] for member in members if member["voter"]]
 
-    def join(self, host, parts, *role, at="global"):
-        token = self.save_token(f"{host}-join", "join-token", *role, at=at)
-        address = [f"--address={ADDRESSES[host]}"] if role[0] == "zone" else []
-        self.start(host, parts, "run", f"--join-token-file={token}", f"--data-dir={self.host(host).disk}", *address)
-
     def install_west(self):
         directory = self.host("west").disk / "zone"
         if "separate-parts" not in self.options:
-            self.join("west", {"west-zone": "zone", "west-gateway": "dp"}, "zone", "west")
+            invitation = output_of(self.on_host("east", "host", "invite", "--no-store", f"--data-dir={self.host('east').disk}"))
+            flags = [f"--invitation-file={self.save_secret('west-join', invitation)}", "--name=west", f"--data-dir={self.host('west').disk}"]
+            self.start("west", {"west-zone": "zone", "west-gateway": "dp"}, "run", *flags)
             self.add_context("west", directory)
             return
         self.save_token("west-zone", "zone-token", "--zone=west")
@@ -241,9 +237,7 @@ class Hosts(Deployment):
         self.servers["west"] += [(ADDRESSES[node], 5692) for node in further]
         self.add_context("west", directory)
         for node in further:
-            token = DIR / f"{node}-join.token"
-            token.touch(mode=0o600)
-            token.write_text(output_of(self.torii("zone", "members", "add", f"{node}={ADDRESSES[node]}", at="west")))
+            token = self.save_secret(f"{node}-join", output_of(self.torii("zone", "members", "add", f"{node}={ADDRESSES[node]}", at="west")))
             self.start_zone(node, node, f"--join={ADDRESSES['west']}", f"--join-token-file={token}")
             wait_until(lambda: node in self.voters("west"), START_SECONDS, 0.5)
         self.start_gateway("west-gateway", "west")

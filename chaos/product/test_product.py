@@ -18,8 +18,8 @@ from chaos.product.model import APIS, LOCKOUTS, PASSABLE, PLATFORM, Platform, Re
 
 # These change nothing in an installation. A name covers its subcommands.
 READING_COMMANDS = (
-    *("api-resources", "audit", "auth", "completions", "console", "describe", "diff", "explain", "failures", "get", "global snapshot verify", "inspect"),
-    *("migrate compare", "migrate status", "migrate verify", "plan", "rollout list", "rollout status", "status", "test", "tokens list", "top"),
+    *("api-resources", "audit", "auth", "completions", "console", "describe", "diff", "explain", "failures", "get", "global snapshot verify", "host list"),
+    *("inspect", "migrate compare", "migrate status", "migrate verify", "plan", "rollout list", "rollout status", "status", "test", "tokens list", "top"),
     *("translate", "version"),
 )
 # These change only the host on which they run.

@@ -42,6 +42,7 @@ pub(crate) struct Torii {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Run(Box<run::Run>),
+    Host(crate::commands::host::HostCommand),
     Apply(apply::Apply),
     Create(create::Create),
     Get(get::Get),

@@ -10,6 +10,7 @@ use torii_transparent_proxy::RedirectError;
 use torii_agent::DataplaneError;
 use torii_client::ClientError;
 use torii_client::context::ContextError;
+use torii_host::HostError;
 use torii_local::LocalError;
 
 /// The exit codes of `torii`.
@@ -74,7 +75,10 @@ pub enum Failure {
     /// Installing or uninstalling the transparent proxy failed.
     #[error(transparent)]
     Redirect(#[from] RedirectError),
-    /// A process of `torii demo` or `torii run` failed.
+    /// `torii run` or `torii host` failed.
+    #[error(transparent)]
+    Host(#[from] HostError),
+    /// A process of `torii demo` failed.
     #[error(transparent)]
     Demo(#[from] LocalError),
     /// Offline rendering failed.
@@ -109,7 +113,7 @@ impl Failure {
     /// Returns the exit code.
     pub fn exit(&self) -> Exit {
         match self {
-            Self::Usage(_) => Exit::Usage,
+            Self::Usage(_) | Self::Host(HostError::Setting(_)) => Exit::Usage,
             Self::NotServed | Self::NotRolledOut(_) => Exit::NotServed,
             Self::RolloutUnfinished(_) => Exit::Unfinished,
             // The reader closed the pipe on purpose (`torii get … | head -1`).

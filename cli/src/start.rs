@@ -26,6 +26,7 @@ pub fn main() -> ExitCode {
         Ok(exit) => exit.into(),
         Err(failure) => {
             error::report(&failure, terminal);
+            torii_host::notify_failure(&failure);
             failure.exit().into()
         }
     }
@@ -63,6 +64,7 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
 async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
     match command {
         Command::Run(command) => Box::pin(command.run(terminal)).await,
+        Command::Host(command) => Box::pin(command.run(terminal)).await,
         Command::Apply(command) => command.run(terminal).await,
         Command::Create(command) => command.run(terminal).await,
         Command::Get(command) => command.run(terminal).await,

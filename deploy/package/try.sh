@@ -71,13 +71,11 @@ wait "$service_pid" || { echo "the service exited with status $? after SIGTERM" 
 
 # This PATH has no Envoy, so this also checks that `torii` finds the package's.
 unit=/lib/systemd/system/torii.service
-# shellcheck disable=SC2034 # ExecStart uses it
-FLAGS=$(sed -n 's/^Environment="FLAGS=\(.*\)"$/\1/p' "$unit")
 eval "set -- $(sed -n 's/^ExecStart=//p' "$unit")"
 rm -r "$home/.config"
 install -d -o torii -g torii -m 0700 "/run/$(sed -n 's/^RuntimeDirectory=//p' "$unit")"
 # shellcheck disable=SC2046 # one argument per variable
-env -i PATH=/usr/bin $(sed -n '/FLAGS/!s/^Environment=//p' "$unit") /tmp/try-gateway.sh \
+env -i PATH=/usr/bin $(sed -n 's/^Environment=//p' "$unit") /tmp/try-gateway.sh \
     setpriv --reuid torii --regid torii --clear-groups --no-new-privs \
     --inh-caps=-all,+net_bind_service --ambient-caps=+net_bind_service "$@"
 [ -s "$home/.config/torii/context.yaml" ] || { echo 'torii.service did not write the default context file' >&2; exit 1; }

@@ -17835,6 +17835,55 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/delete:
+    post:
+      tags:
+      - Changes
+      summary: Deletes several resources atomically, in one revision.
+      description: >-
+        The caller must be allowed to read them. Those that do not exist are not in the
+        response.
+      operationId: deleteResources
+      parameters:
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Torii-Emergency"
+      - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                $ref: openapi-schemas.yaml#/components/schemas/ResourceKey
+        required: true
+      responses:
+        "200":
+          description: The deleted resources.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AppliedBatch
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/delete-preview:
     post:
       tags:
@@ -18034,6 +18083,204 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /torii/hosts:
+    get:
+      tags:
+      - Cluster
+      summary: Lists the hosts as this node knows them. It needs no quorum.
+      operationId: listHosts
+      responses:
+        "200":
+          description: The hosts.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/HostList"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/torii/hosts/{name}":
+    put:
+      tags:
+      - Cluster
+      summary: >-
+        Records a host that holds the store already, because it has created or restored
+        it.
+      description: >-
+        The caller's token becomes that of the host, and the host's earlier tokens are
+        revoked.
+      operationId: putHost
+      parameters:
+      - name: name
+        in: path
+        description: Name of the host.
+        required: true
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/HostRequest"
+        required: true
+      responses:
+        "200":
+          description: The token of the host's zone.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/HostCredentials"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - Cluster
+      summary: >-
+        Removes a host with its node and its zone. Revokes its tokens, and all
+        invitations, because it may have one.
+      operationId: removeHost
+      parameters:
+      - name: name
+        in: path
+        description: Name of the host.
+        required: true
+        schema:
+          type: string
+      responses:
+        "200":
+          description: The host was removed.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RemoveMemberResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: There is no such host.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "409":
+          description: The host cannot be removed now.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  "/torii/hosts/{name}/join":
+    post:
+      tags:
+      - Cluster
+      summary: >-
+        Adds the calling host. If it replaces one with the same name, that one's tokens
+        are revoked.
+      operationId: joinHost
+      parameters:
+      - name: name
+        in: path
+        description: Name of the host.
+        required: true
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/HostRequest"
+        required: true
+      responses:
+        "200":
+          description: The host's tokens.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/HostCredentials"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          description: The name is taken.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      security:
+      - joinToken: []
+  /torii/invitations:
+    post:
+      tags:
+      - Cluster
+      summary: >-
+        Issues a token with which any number of hosts join, until it expires or is
+        revoked.
+      operationId: issueInvitation
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/InvitationRequest"
+        required: true
+      responses:
+        "200":
+          description: The token.
+          content:
+            text/plain:
+              schema:
+                type: string
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/keys:
     get:
       tags:
@@ -18568,6 +18815,21 @@ paths:
         required: false
         schema:
           type: boolean
+      - name: host
+        in: query
+        description: |-
+          Says that the body has all files of this host of `torii run`. Only the documents that have changed since
+          its last request are written, and only those that have disappeared are pruned. Requires `owner`.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: overwrite
+        in: query
+        description: With `host`, also writes the unchanged documents.
+        required: false
+        schema:
+          type: boolean
       requestBody:
         content:
           application/json:
@@ -18918,6 +19180,21 @@ paths:
         required: false
         schema:
           type: boolean
+      - name: host
+        in: query
+        description: |-
+          Says that the body has all files of this host of `torii run`. Only the documents that have changed since
+          its last request are written, and only those that have disappeared are pruned. Requires `owner`.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: overwrite
+        in: query
+        description: With `host`, also writes the unchanged documents.
+        required: false
+        schema:
+          type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
@@ -19059,6 +19336,21 @@ paths:
       - name: takeOver
         in: query
         description: Takes over resources that belong to another owner. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      - name: host
+        in: query
+        description: |-
+          Says that the body has all files of this host of `torii run`. Only the documents that have changed since
+          its last request are written, and only those that have disappeared are pruned. Requires `owner`.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: overwrite
+        in: query
+        description: With `host`, also writes the unchanged documents.
         required: false
         schema:
           type: boolean
@@ -19513,51 +19805,6 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
-  /torii/tokens/join:
-    post:
-      tags:
-      - Tokens
-      summary: >-
-        Issues a token that a new host exchanges once for the token of a zone or a
-        proxy.
-      operationId: issueHostJoinToken
-      requestBody:
-        content:
-          application/json:
-            schema:
-              $ref: openapi-schemas.yaml#/components/schemas/HostJoinRequest
-        required: true
-      responses:
-        "200":
-          description: The join token.
-          content:
-            text/plain:
-              schema:
-                type: string
-        "400":
-          description: The request is invalid.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "409":
-          description: The other kind of control plane issues this token.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "413":
-          $ref: "#/components/responses/ContentTooLarge"
-        "415":
-          $ref: "#/components/responses/UnsupportedMediaType"
-        "503":
-          $ref: "#/components/responses/Unavailable"
-        "504":
-          $ref: "#/components/responses/OutcomeUnknown"
   /torii/tokens/keys:
     post:
       tags:
@@ -19593,47 +19840,6 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
-  /torii/tokens/redeem:
-    post:
-      tags:
-      - Tokens
-      summary: Exchanges the caller's join token for the token of its zone or proxy.
-      operationId: redeemJoinToken
-      responses:
-        "200":
-          description: The token.
-          content:
-            text/plain:
-              schema:
-                type: string
-        "400":
-          description: The join token is for a global node.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "404":
-          description: The mesh or signing key does not exist.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "409":
-          description: The join token was already used.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "503":
-          $ref: "#/components/responses/Unavailable"
-        "504":
-          $ref: "#/components/responses/OutcomeUnknown"
-      security:
-      - joinToken: []
   /torii/tokens/revoke:
     post:
       tags:
@@ -22068,6 +22274,84 @@ components:
           description: Whether to forget all that are still missing.
           default: false
       additionalProperties: false
+    HostCredentials:
+      type: object
+      description: The tokens of a host. They replace those of an earlier host with its name.
+      required:
+      - zoneToken
+      properties:
+        zoneToken:
+          type: string
+          description: The token of its zone.
+        adminToken:
+          type:
+          - string
+          - "null"
+          description: An administrator's token, if the host holds the store.
+    HostList:
+      type: object
+      description: Response to `GET /torii/hosts`, from the state of the node that answers.
+      required:
+      - epoch
+      - hosts
+      properties:
+        epoch:
+          type: integer
+          format: int64
+          description: The epoch of the store, which each restore and recovery raises.
+          minimum: 0
+        hosts:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReportedHost"
+          description: The hosts, sorted by name.
+    HostRequest:
+      type: object
+      description: Body of the requests that add a host.
+      required:
+      - address
+      properties:
+        address:
+          type: string
+          description: The address at which the other hosts reach it.
+          example: "10.0.0.2"
+      additionalProperties: false
+    InvitationRequest:
+      type: object
+      description: Body of `POST /torii/invitations`.
+      required:
+      - holdsStore
+      - validFor
+      properties:
+        holdsStore:
+          type: boolean
+          description: Whether its hosts hold the global store, and so have all its keys.
+        validFor:
+          type: string
+          description: Time within which hosts can join. The maximum is a year.
+          example: 24h
+      additionalProperties: false
+    ReportedHost:
+      type: object
+      description: One host. Its zone and its global node have its name.
+      required:
+      - name
+      - address
+      - store
+      - connected
+      properties:
+        name:
+          type: string
+          description: Name of the host.
+        address:
+          type: string
+          description: The address from which it has last connected.
+        store:
+          $ref: "#/components/schemas/StoreRole"
+          description: Its part in the global store.
+        connected:
+          type: boolean
+          description: Whether its zone is connected.
     RestoreCommitRequest:
       type: object
       description: Request that commits a restore after all parts have been uploaded.
@@ -22182,6 +22466,14 @@ components:
     StagedPart:
       type: object
       description: Response to the upload of one part of a backup.
+    StoreRole:
+      type: string
+      description: The part of a host in the global store.
+      enum:
+      - none
+      - joining
+      - learner
+      - voter
     TrustBundle:
       type: object
       description: The CAs of a cluster whose CA has been rotated at least once.

@@ -136,6 +136,13 @@ components:
           items:
             type: string
           description: Warnings that did not prevent the write.
+        differing:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceKey"
+          description: >-
+            With `host`, the resources that are not stored as their unchanged documents
+            describe them.
     AppliedDocument:
       type: object
       description: Outcome of applying one document.
@@ -1318,21 +1325,6 @@ components:
         value:
           type: string
           description: Header value.
-    HostJoinRequest:
-      type: object
-      description: Body of `POST /torii/tokens/join`.
-      required:
-      - grant
-      - validFor
-      properties:
-        grant:
-          $ref: "#/components/schemas/JoinGrant"
-          description: The token that the host receives.
-        validFor:
-          type: string
-          description: Lifetime of the join token, such as `1h`. The maximum is `24h`.
-          example: 1h
-      additionalProperties: false
     HostnameEntry:
       type: object
       description: A hostname with its VIPs and targets.
@@ -1546,25 +1538,6 @@ components:
           - "null"
           description: The document's resource, if known, such as `MeshGateway default/edge-gateway`.
           default: null
-    JoinGrant:
-      oneOf:
-      - type: object
-        description: A zone token, from the global control plane.
-        required:
-        - zone
-        properties:
-          zone:
-            $ref: "#/components/schemas/ZoneTokenRequest"
-            description: A zone token, from the global control plane.
-      - type: object
-        description: A dataplane token, from the proxy's zone.
-        required:
-        - dataplane
-        properties:
-          dataplane:
-            $ref: "#/components/schemas/DataplaneTokenRequest"
-            description: A dataplane token, from the proxy's zone.
-      description: The token that a host receives for its join token.
     JoinRequest:
       type: object
       description: Request body of `POST /torii/members/join`.

@@ -17370,6 +17370,55 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/delete:
+    post:
+      tags:
+      - Changes
+      summary: Deletes several resources atomically, in one revision.
+      description: >-
+        The caller must be allowed to read them. Those that do not exist are not in the
+        response.
+      operationId: deleteResources
+      parameters:
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Torii-Emergency"
+      - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                $ref: openapi-schemas.yaml#/components/schemas/ResourceKey
+        required: true
+      responses:
+        "200":
+          description: The deleted resources.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AppliedBatch
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/delete-preview:
     post:
       tags:
@@ -17611,6 +17660,38 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /torii/host-problems:
+    put:
+      tags:
+      - Status
+      summary: Replaces the errors that `torii run` has found on the zone's host.
+      description: >-
+        Nothing is stored, so it works on a full disk. `torii run` repeats the request
+        after each start of the zone.
+      operationId: putHostProblems
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                $ref: "#/components/schemas/HostProblem"
+        required: true
+      responses:
+        "204":
+          description: Status shows the problems.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/hostnames:
     get:
       tags:
@@ -18171,6 +18252,21 @@ paths:
         required: false
         schema:
           type: boolean
+      - name: host
+        in: query
+        description: |-
+          Says that the body has all files of this host of `torii run`. Only the documents that have changed since
+          its last request are written, and only those that have disappeared are pruned. Requires `owner`.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: overwrite
+        in: query
+        description: With `host`, also writes the unchanged documents.
+        required: false
+        schema:
+          type: boolean
       requestBody:
         content:
           application/json:
@@ -18521,6 +18617,21 @@ paths:
         required: false
         schema:
           type: boolean
+      - name: host
+        in: query
+        description: |-
+          Says that the body has all files of this host of `torii run`. Only the documents that have changed since
+          its last request are written, and only those that have disappeared are pruned. Requires `owner`.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: overwrite
+        in: query
+        description: With `host`, also writes the unchanged documents.
+        required: false
+        schema:
+          type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
@@ -18629,6 +18740,21 @@ paths:
       - name: takeOver
         in: query
         description: Takes over resources that belong to another owner. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      - name: host
+        in: query
+        description: |-
+          Says that the body has all files of this host of `torii run`. Only the documents that have changed since
+          its last request are written, and only those that have disappeared are pruned. Requires `owner`.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: overwrite
+        in: query
+        description: With `host`, also writes the unchanged documents.
         required: false
         schema:
           type: boolean
@@ -18970,51 +19096,6 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
-  /torii/tokens/join:
-    post:
-      tags:
-      - Tokens
-      summary: >-
-        Issues a token that a new host exchanges once for the token of a zone or a
-        proxy.
-      operationId: issueHostJoinToken
-      requestBody:
-        content:
-          application/json:
-            schema:
-              $ref: openapi-schemas.yaml#/components/schemas/HostJoinRequest
-        required: true
-      responses:
-        "200":
-          description: The join token.
-          content:
-            text/plain:
-              schema:
-                type: string
-        "400":
-          description: The request is invalid.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "409":
-          description: The other kind of control plane issues this token.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "413":
-          $ref: "#/components/responses/ContentTooLarge"
-        "415":
-          $ref: "#/components/responses/UnsupportedMediaType"
-        "503":
-          $ref: "#/components/responses/Unavailable"
-        "504":
-          $ref: "#/components/responses/OutcomeUnknown"
   /torii/tokens/keys:
     post:
       tags:
@@ -19050,47 +19131,6 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
-  /torii/tokens/redeem:
-    post:
-      tags:
-      - Tokens
-      summary: Exchanges the caller's join token for the token of its zone or proxy.
-      operationId: redeemJoinToken
-      responses:
-        "200":
-          description: The token.
-          content:
-            text/plain:
-              schema:
-                type: string
-        "400":
-          description: The join token is for a global node.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "404":
-          description: The mesh or signing key does not exist.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "409":
-          description: The join token was already used.
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
-        "503":
-          $ref: "#/components/responses/Unavailable"
-        "504":
-          $ref: "#/components/responses/OutcomeUnknown"
-      security:
-      - joinToken: []
   /torii/tokens/revoke:
     post:
       tags:
@@ -21285,6 +21325,21 @@ components:
         problem:
           type: string
           description: Why the cluster does not run it, and the fix. Empty otherwise.
+      additionalProperties: false
+    HostProblem:
+      type: object
+      description: An error that `torii run` has found on its host.
+      required:
+      - code
+      - reason
+      properties:
+        code:
+          type: string
+          description: The kind of error.
+          example: FilesNotApplied
+        reason:
+          type: string
+          description: The cause and the fix.
       additionalProperties: false
     UnstoredEndpoints:
       type: object

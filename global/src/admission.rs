@@ -81,6 +81,12 @@ impl AdmissionHooks for GlobalAdmissionHooks {
     fn before_delete(&self, key: &ResourceKey, after: &ProjectedState<'_>) -> Result<(), Problem> {
         match key.kind.as_str() {
             kind if kind == Secret::DESCRIPTOR.name => mesh_ca::check_not_in_use(key, after),
+            kind if kind == Zone::DESCRIPTOR.name && crate::hosts::has_tokens(after, &key.name) => {
+                Err(Problem::conflict(format!(
+                    "zone {0} is a host, which could connect again: run `torii host remove {0}`, which also revokes its tokens",
+                    key.name
+                )))
+            }
             kind if kind == Zone::DESCRIPTOR.name => self.check_zone_disconnected(&key.name),
             _ => Ok(()),
         }

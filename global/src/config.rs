@@ -23,9 +23,6 @@ use torii_store::{InvalidRaftTimeouts, RaftTimeouts};
 use crate::backup::schedule::BackupSchedule;
 use crate::zone_allowlist::{UnauthenticatedZoneError, ZoneAllowlist};
 
-/// File in the data directory in which `torii run` says why its resources are not applied. Status has
-/// an error unless it is empty or missing.
-pub const APPLY_ERROR_FILE: &str = "apply-error";
 /// Default port of the diagnostics server.
 pub const DIAGNOSTICS_PORT: u16 = 5680;
 /// Port of the plaintext REST API, which is disabled by default.
@@ -157,7 +154,7 @@ pub struct GlobalFlags {
     #[arg(long, env = "TORII_GLOBAL_HISTORY_AGE", value_name = "DURATION")]
     pub history_age: Option<DurationArg>,
     /// How long after its expiry the token of a zone or proxy can still be renewed, in all zones. The
-    /// cluster keeps the last value that was set. Use the same value on all nodes [default: 17520h]
+    /// cluster keeps the last value that was set. Use the same value on all nodes [default: 2160h]
     #[arg(long, env = "TORII_GLOBAL_TOKEN_GRACE_PERIOD", value_name = "DURATION")]
     pub token_grace_period: Option<DurationArg>,
     /// Interval between Raft heartbeats, which must exceed the round-trip time between nodes. Use

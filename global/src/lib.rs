@@ -8,6 +8,7 @@
 //!
 //! - The steps of a mesh CA's rotation, and when one starts by itself: `mesh_ca_rotation.rs` and
 //!   its `automatic.rs`.
+//! - Who may join or replace a host, and which tokens end with it: `hosts.rs`.
 //! - Whether a zone may be drained: `admission/zone_drain.rs`.
 //! - Whether a node that cannot write serves zones: `zones/availability.rs`.
 //! - Whether a takeover holds a zone, and which proxies are missing (decision 056):
@@ -21,6 +22,7 @@ pub mod ca_rotation;
 mod cluster;
 pub mod config;
 mod gateway_api;
+mod hosts;
 pub mod mesh_ca_rotation;
 mod metrics;
 mod ports;
@@ -33,6 +35,7 @@ pub mod zone_allowlist;
 mod zone_query;
 mod zones;
 
+pub use backup::recovery::force_new_cluster;
 pub use metrics::describe as describe_metrics;
 pub use routes::openapi;
 pub use start::{GlobalStartError, run};

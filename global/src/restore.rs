@@ -66,7 +66,7 @@ pub(crate) fn routes() -> Routes {
         .route(Action::ManageStore, || routes!(plan::impact))
 }
 
-/// Returns the keys of the resources that a restore preserves: the cluster CA, the zone types, the
+/// Returns the keys of the resources that a restore preserves: the cluster CA, the hosts, the zone types, the
 /// takeovers, the mesh placements, the VIP leases, the token records, the zones' revocations and a grace period
 /// that is set.
 pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
@@ -75,6 +75,7 @@ pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
         .into_iter()
         .chain(zones)
         .chain(zones::takeover::keys(view))
+        .chain(crate::hosts::record_keys(view))
         .chain(vips::lease_keys(view));
     let period = view.get(&grace_period::key());
     keys.chain(token_records::record_keys(view))

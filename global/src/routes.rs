@@ -1,8 +1,6 @@
 //! REST routes specific to the global control plane, and the reports behind its status.
 
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Extension;
 use axum::http::StatusCode;
@@ -28,6 +26,7 @@ use torii_cluster::ca_state;
 use torii_cluster::members;
 use torii_cluster::status::{
     disk_problems, failure_tolerance, node_disk, raft_timing, read_problem, to_node_problems,
+    two_nodes_warning,
 };
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
@@ -53,8 +52,6 @@ pub(crate) struct GlobalRouteState {
     pub(crate) shared: SharedStatus,
     pub(crate) gateway_api: SummedStatus,
     pub(crate) warnings: Vec<String>,
-    /// The path of [`crate::config::APPLY_ERROR_FILE`].
-    pub(crate) apply_error_file: PathBuf,
     pub(crate) audit_log: torii_audit::AuditLog,
     /// The CA certificate (PEM) that the node started with.
     pub(crate) initial_ca_pem: String,
@@ -76,6 +73,7 @@ pub fn openapi() -> serde_json::Value {
 pub(crate) fn global_routes() -> Routes {
     routes()
         .merge(crate::adoption::routes())
+        .merge(crate::hosts::routes())
         .merge(restore::routes())
         .merge(members::routes(ClusterKind::Global))
         .merge(inspect::routes())
@@ -169,7 +167,6 @@ async fn status(
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
     let mut status = state.status(evaluator).await?;
-    status.add_problems(state.apply_problem().await);
     expiry::add_caller_token(&mut status, &request.principal);
     if let Some(filter) = request.api.report_filter(&request.identity) {
         filter.status(&mut status);
@@ -184,23 +181,6 @@ impl InsightSnapshot for GlobalRouteState {
 }
 
 impl GlobalRouteState {
-    /// Returns why `torii run` on this host has not applied its files. Status must also answer while the
-    /// disk hangs, which it reports.
-    async fn apply_problem(&self) -> Option<document::ReportedProblem> {
-        let read = tokio::fs::read_to_string(&self.apply_error_file);
-        let cause = tokio::time::timeout(Duration::from_secs(1), read)
-            .await
-            .ok()?
-            .ok()?;
-        let reason = format!(
-            "`torii run` has not applied its files: {}",
-            cause.replace('\n', "; ")
-        );
-        (!cause.is_empty()).then(|| {
-            document::ReportedProblem::error(document::ProblemCode::FilesNotApplied, reason)
-        })
-    }
-
     /// Collects the expiring credentials of the cluster, the zones and the meshes.
     fn expiring_credentials(&self, zones: &[document::ReportedZone]) -> Vec<ExpiringCredential> {
         let zone_tokens = zones.iter().filter_map(|zone| {
@@ -312,6 +292,7 @@ impl StatusSource for GlobalRouteState {
             expiry::report(&self.expiring_credentials(&zones), clock::now());
         expirations.extend(mtls_expiry::by_zone(&zones));
         problems.extend(disk_problems(&members, &disks));
+        problems.extend(two_nodes_warning(&members));
         let schedules = members.nodes.iter();
         problems
             .extend(schedules.filter_map(|node| last_backup::schedule_problem(&view, &node.name)));

@@ -249,6 +249,8 @@ pub async fn run(
     tasks.spawn_loop("peer status", watcher);
     let cleanup = shared.clone().forget_deleted_zones(store.clone());
     tasks.spawn_loop("zone status cleanup", cleanup);
+    let calls = crate::hosts::call_missing_hosts(store.clone(), shared.clone(), address);
+    tasks.spawn_loop("missing hosts", calls);
     tasks.spawn_loop(
         "takeovers",
         zones::takeover::run(store.clone(), shared.clone()),
@@ -288,7 +290,6 @@ pub async fn run(
         store: store.clone(),
         shared: shared.clone(),
         warnings: log_allowlist_warnings(&config.unauthenticated_zones),
-        apply_error_file: config.data_dir.join(crate::config::APPLY_ERROR_FILE),
         audit_log: audit_log.clone(),
         initial_ca_pem: node_dir.ca_pem.clone(),
         certificates,

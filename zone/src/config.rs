@@ -29,6 +29,8 @@ pub use raft::RaftConfig;
 
 /// Default port for bootstrap and ADS.
 pub const DATAPLANE_PORT: u16 = 5678;
+/// File in the data directory with the global nodes that the zone has discovered, one IP address per line.
+pub const GLOBAL_NODES_FILE: &str = "global-nodes";
 /// Default port of the diagnostics server.
 pub const DIAGNOSTICS_PORT: u16 = 5680;
 /// Port of the plaintext REST API, which is disabled by default.
@@ -93,6 +95,16 @@ pub struct ZoneFlags {
         default_missing_value = "true"
     )]
     pub wait_for_token_file: Option<bool>,
+    /// Report an error until `torii run`, which sets this flag, has described its host [default: false]
+    #[arg(
+        long,
+        env = "TORII_ZONE_EXPECT_HOST_REPORT",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub expect_host_report: Option<bool>,
     /// Directory for the zone's resources and its replica of the global's [default:
     /// ~/.local/share/torii/zone-ZONE]
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
@@ -282,6 +294,8 @@ pub struct ZoneConfig {
     pub token_file: Option<PathBuf>,
     /// Whether a zone that has never synced waits until `token_file` exists.
     pub wait_for_token_file: bool,
+    /// Whether `torii run` reports the problems of the host.
+    pub expect_host_report: bool,
     /// Data directory.
     pub data_dir: PathBuf,
     /// How this node forms a cluster with others.
@@ -406,6 +420,7 @@ impl ZoneFlags {
                 .wait_for_token_file
                 .or(file.wait_for_token_file)
                 .unwrap_or(false),
+            expect_host_report: self.expect_host_report.or(file.expect_host_report) == Some(true),
             audit: AuditConfig::new(
                 &data_dir,
                 self.audit_log.or(file.audit_log),

@@ -31,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use torii_api::ServerInfo;
+use torii_api_types::hosts::HostProblem;
 use torii_api_types::status::ProblemCode;
 use torii_auth::{TrustBundle, Validity};
 use torii_kds::kuma::ZoneInstanceId;
@@ -87,6 +88,8 @@ pub(crate) struct KdsClientStatus {
     /// Why the last zone-to-global stream ended. Cleared when a new one opens.
     pub(crate) upload_error: String,
     pub(crate) kuma_import: KumaImport,
+    /// What `torii run` has last reported about the zone's host.
+    pub(crate) host_problems: Vec<HostProblem>,
 }
 
 /// Whether the zone replaces a Kuma zone, and does not have that zone's resources yet.
@@ -128,7 +131,7 @@ impl KdsClientStatus {
         };
     }
 
-    /// Returns the problems with syncing in either direction.
+    /// Returns the problems with syncing in either direction, and those of the host.
     pub(crate) fn problems(&self, zone: &str) -> impl Iterator<Item = Problem> {
         let zone = ResourceKey::of::<kinds::Zone>("", zone);
         let awaits_import = self.kuma_import.is_held().then(|| {
@@ -156,6 +159,10 @@ impl KdsClientStatus {
         let clock_skew = self.clock_skew.map(|skew| {
             let reason = skew.reason("the global control plane");
             problem(ProblemCode::ClockSkew, &zone, Severity::Warning, "", reason)
+        });
+        let key = zone.clone();
+        let of_host = self.host_problems.iter().map(move |found| {
+            problem(found.code.clone(), &key, Severity::Error, "", &found.reason)
         });
         let conflicts = self.conflicts.iter().map(|rejected| {
             let (mesh, name) = rejected
@@ -185,7 +192,10 @@ impl KdsClientStatus {
             .into_iter()
             .chain(awaits_import)
             .chain(upload_error);
-        zone.chain(clock_skew).chain(conflicts).chain(rejected)
+        zone.chain(of_host)
+            .chain(clock_skew)
+            .chain(conflicts)
+            .chain(rejected)
     }
 }
 

@@ -5,11 +5,14 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 
 use torii_api::admin::{last_backup, placement, problems};
+use torii_api_types::hosts::HostProblem;
 use torii_api_types::status::{ProblemCode, wire_name};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
 use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::Store;
+
+use crate::config::ZoneConfig;
 
 /// Creates a problem for a resource, not attributed to any proxy.
 pub(crate) fn problem(
@@ -27,6 +30,18 @@ pub(crate) fn problem(
         severity: severity.into(),
         ..Problem::default()
     }
+}
+
+/// Returns what status says until `torii run` has reported, so that it is not green if that never happens.
+pub(crate) fn before_host_report(config: &ZoneConfig) -> Vec<HostProblem> {
+    if !config.expect_host_report {
+        return Vec::new();
+    }
+    vec![HostProblem {
+        code: ProblemCode::HostFailing,
+        reason: "`torii run` has not reported since this zone started. If that lasts, read its log"
+            .to_owned(),
+    }]
 }
 
 /// Returns the problems of the zone's disk, of its backup, and of where its nodes run.

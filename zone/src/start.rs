@@ -333,6 +333,7 @@ impl Components {
                 "this node of the zone has no quorum".to_owned()
             },
             kuma_import: kuma_import::state(config, &store.view()),
+            host_problems: crate::problem::before_host_report(config),
             ..KdsClientStatus::default()
         };
         tasks.spawn_loop("traffic counters", traffic.clone().run());

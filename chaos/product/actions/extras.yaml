@@ -87,9 +87,7 @@ commands:
     - {command: global finalize-upgrade}
   tokens:
     - {command: generate zone-token, arguments: --zone=north}
-    - {command: generate join-token zone, arguments: north}
-    - {command: generate join-token node, arguments: node-8=10.0.0.108}
-    - {command: generate join-token proxy, arguments: extra --gateway=platform/edge, at: east, codes: [0, 1]}
+    - {command: host invite, arguments: --no-store --data-dir=/dev/shm/east, host: east}
     - {command: global members add, arguments: node-9=10.0.0.109}
     - {command: global admin-token, arguments: --data-dir=/dev/shm/east/global, host: east}
     - {command: zone admin-token, arguments: --name=east --data-dir=/dev/shm/east/zone, host: east}
@@ -97,6 +95,11 @@ commands:
   # The deployment has no Kuma and no identity provider, so these are commands for the wrong installation.
   mistaken:
     - {command: global members remove, arguments: node-7, codes: [0, 1]}
+    - {command: host remove, arguments: north, codes: [1]}
+    - {command: host join, arguments: torii-invitation-abc, host: replica, codes: [1, 2]}
+    - {command: host reload, host: replica, codes: [1]}
+    - {command: host apply-files, host: replica, codes: [1]}
+    - {command: host recover, arguments: --yes, host: replica, codes: [1]}
     - {command: migrate accept-kuma-zone, arguments: west, codes: [0, 1]}
     - {command: migrate adopt-zone, arguments: west --accept, codes: [0, 1]}
     - {command: zone members add, arguments: west-9=10.0.0.119, at: west, codes: [0, 1]}

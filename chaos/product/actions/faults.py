@@ -175,7 +175,7 @@ def lag_node(session):
     """Lets a node miss a write, and then lets west reach only that node."""
     state, hosts = session.state, session.deployment.hosts
     require("three-nodes" in state.options and not state.impaired and not state.versions["blog"].pending)
-    session.torii("global", "members", "transfer-leader", "global-1")
+    session.torii("global", "members", "transfer-leader", "east")
     impair(session, ["node-3", "west-link"])
     cut(session, "node-3", [hosts["node-3"]], "tcp PORT 5686", "reset")
     if session.write("blog", state.versions["blog"].current):

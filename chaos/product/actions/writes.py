@@ -177,7 +177,7 @@ def restore(session):
     require(session.backup)
     (path, saved, drained), state = session.backup, session.state
     session.facts = {description: fact for description, fact in session.facts.items() if description not in session.restorable_facts}
-    # `torii run` applies its files again at some time.
+    # `torii run` applies its files again, as far as they are newer than the backup.
     in_files = {owner: {own.stored, *own.pending} for owner, own in state.versions.items() if not session.deployment.is_atomic(owner)}
     for owner, version in saved.items():
         state.versions[owner].allow(version)

@@ -39,8 +39,8 @@ const OTHERS: [(&[&str], &str); 5] = [
         "Issue and revoke tokens, and see who did what",
     ),
     (
-        &["global", "zone", "dp"],
-        "Run and manage control planes and proxies",
+        &["host", "global", "zone", "dp"],
+        "Manage hosts, control planes and proxies",
     ),
     (
         &["migrate", "install", "uninstall"],

@@ -15,7 +15,7 @@ use crate::output::{Terminal, error};
 use super::manifests::{Manifests, SkippedPath};
 
 /// The files of a batch and their owner.
-#[derive(Args, Debug, Default)]
+#[derive(Args, Clone, Debug, Default)]
 pub(super) struct BatchArgs {
     /// YAML or JSON file with any number of documents, a directory with such files at any depth,
     /// or - for standard input
@@ -42,6 +42,14 @@ pub(super) struct BatchArgs {
     /// Take over resources that belong to another owner
     #[arg(long, requires = "owner")]
     take_over: bool,
+
+    /// The host of `torii run` whose files these are.
+    #[arg(skip)]
+    pub(super) host: Option<String>,
+
+    /// Whether that host's unchanged documents are written too.
+    #[arg(skip)]
+    pub(super) overwrite: bool,
 }
 
 impl BatchArgs {
@@ -103,6 +111,8 @@ impl BatchArgs {
             owner: self.owner.clone(),
             prune: self.prune,
             take_over: self.take_over,
+            host: self.host.clone(),
+            overwrite: self.overwrite,
         }
     }
 

@@ -188,7 +188,7 @@ fn host(shop: Option<&Shop>) -> &'static str {
 }
 
 /// Returns the path of this binary, for starting child processes.
-pub(super) fn current_binary() -> Result<PathBuf, Failure> {
+fn current_binary() -> Result<PathBuf, Failure> {
     env::current_exe()
         .map_err(|error| Failure::Other(format!("failed to locate the torii binary: {error}")))
 }

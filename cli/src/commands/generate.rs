@@ -30,8 +30,6 @@ enum GenerateSubcommand {
     Dataplane(dataplane_token::DataplaneToken),
     #[command(name = "user-token")]
     User(user_token::UserToken),
-    #[command(name = "join-token")]
-    Join(super::join_token::GenerateJoinToken),
 }
 
 impl Generate {
@@ -40,7 +38,6 @@ impl Generate {
             GenerateSubcommand::Zone(token) => token.run(terminal).await,
             GenerateSubcommand::Dataplane(token) => token.run(terminal).await,
             GenerateSubcommand::User(token) => token.run(terminal).await,
-            GenerateSubcommand::Join(token) => token.run(terminal).await,
         }
     }
 }

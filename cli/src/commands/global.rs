@@ -15,7 +15,7 @@ pub(super) mod init;
 mod keys;
 mod mesh_ca;
 mod run;
-mod snapshot;
+pub(super) mod snapshot;
 
 const EXAMPLES: &str = "\
 `torii run` starts all parts as one service. These commands start them one by one.

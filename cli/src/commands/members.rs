@@ -27,8 +27,8 @@ Examples:
   torii global members transfer-leader b            make b the leader, e.g. before maintenance
   torii global members remove c                     remove c; its process then exits
 
-A new node joins as a learner and becomes a voter once it has caught up. Run three or five nodes: two are less available
-than one, because both are required. To replace a node that lost its disk, add its name again. Changes that would lose
+A new node joins as a learner and becomes a voter once it has caught up. Run three or five nodes. A second one votes only
+once there is a third, because two voters are less available than one. To replace a node that lost its disk, add its name again. Changes that would lose
 quorum are rejected.";
 
 /// List and change the members of the global control plane

@@ -68,6 +68,14 @@ pub(crate) struct ShowStatus {
 
 impl ShowStatus {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        let result = self.show(terminal).await;
+        if let Err(Failure::Client(_) | Failure::Context(_)) = result {
+            super::host::print_local_problems(terminal).await;
+        }
+        result
+    }
+
+    async fn show(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         if let Some(mesh) = &self.mesh {
             // A misspelled mesh would have no problems.

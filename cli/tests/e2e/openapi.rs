@@ -33,9 +33,8 @@ const DISRUPTIVE_ON_GLOBAL: [&str; 4] = [
 const ACCEPT_GLOBAL: &str = "acceptGlobal";
 
 /// Operations without a checked successful response. Schemathesis skips the path of the document
-/// itself, and the deployment has no zone ingress, zone egress, OIDC provider or closed requests. Only a new host can
-/// redeem a join token, which `docs/install/one_command.rs` tests.
-const NEVER_SUCCEED: [&str; 13] = [
+/// itself, and the deployment has no zone ingress, zone egress, OIDC provider or closed requests.
+const NEVER_SUCCEED: [&str; 12] = [
     "getIssuerMetadata",
     "getOpenApiDocument",
     "getRetainedMatches",
@@ -46,7 +45,6 @@ const NEVER_SUCCEED: [&str; 13] = [
     "getZoneIngressConfigDump",
     "getZoneIngressStats",
     "logIn",
-    "redeemJoinToken",
     "startBrowserLogin",
     "startDeviceLogin",
 ];
@@ -60,12 +58,15 @@ const NEVER_SUCCEED_ON_ZONE: [&str; 6] = [
     "transferLeader",
 ];
 /// BackendServices and KubernetesServices stay in their zone. Only a new node can join, which
-/// `members.rs` tests. Only a connected Kuma zone sends settings.
-const NEVER_SUCCEED_ON_GLOBAL: [&str; 4] = [
+/// `members.rs` tests. Only a connected Kuma zone sends settings. `make test-hosts` has the hosts.
+const NEVER_SUCCEED_ON_GLOBAL: [&str; 7] = [
     "getBackendService",
     "getKubernetesService",
     "getKumaZoneSettings",
     "joinCluster",
+    "joinHost",
+    "putHost",
+    "removeHost",
 ];
 
 #[tokio::test(flavor = "multi_thread")]

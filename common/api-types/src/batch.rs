@@ -15,6 +15,9 @@ pub struct AppliedBatch {
     /// Warnings that did not prevent the write.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// With `host`, the resources that are not stored as their unchanged documents describe them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differing: Vec<ResourceKey>,
 }
 
 /// Outcome of applying one document.

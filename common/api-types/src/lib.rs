@@ -20,6 +20,7 @@ pub mod explain;
 pub mod gateway_api;
 pub mod gateway_routes;
 pub mod hostnames;
+pub mod hosts;
 pub mod inspect;
 pub mod login;
 pub mod maintenance;

@@ -124,6 +124,12 @@ pub struct OwnerParameters {
     /// Takes over resources that belong to another owner. Requires `owner`.
     #[param(rename = "takeOver")]
     pub take_over: Option<bool>,
+    /// Says that the body has all files of this host of `torii run`. Only the documents that have changed since
+    /// its last request are written, and only those that have disappeared are pruned. Requires `owner`.
+    #[param(pattern = "^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$")]
+    pub host: Option<String>,
+    /// With `host`, also writes the unchanged documents.
+    pub overwrite: Option<bool>,
 }
 
 /// Selects the zone of a proxy.

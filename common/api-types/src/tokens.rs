@@ -56,27 +56,6 @@ pub struct ZoneTokenRequest {
     pub no_renewal: bool,
 }
 
-/// The token that a host receives for its join token.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum JoinGrant {
-    /// A zone token, from the global control plane.
-    Zone(ZoneTokenRequest),
-    /// A dataplane token, from the proxy's zone.
-    Dataplane(DataplaneTokenRequest),
-}
-
-/// Body of `POST /torii/tokens/join`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct HostJoinRequest {
-    /// The token that the host receives.
-    pub grant: JoinGrant,
-    /// Lifetime of the join token, such as `1h`. The maximum is `24h`.
-    #[schema(example = "1h")]
-    pub valid_for: String,
-}
-
 /// Body of `POST /tokens/user`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]

@@ -10,6 +10,7 @@
 //!
 //! - Who owns a resource that a pipeline applied, and what `--prune` deletes:
 //!   `resources/owner_label.rs`.
+//! - What the files of `torii run` change: `resources/host_files.rs`.
 //! - Whether a provider's user may log in, and with which name and groups: `login/claims.rs`.
 //! - Which writes a control plane without a volume takes, and when it acknowledges them: `ephemeral.rs`.
 //! - Whether a join token has been used: `tokens/join.rs`.

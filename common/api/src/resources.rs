@@ -8,6 +8,7 @@ pub(crate) mod delete_preview;
 pub(crate) mod edge_policies;
 pub(crate) mod gateway_warnings;
 pub(crate) mod history;
+pub(crate) mod host_files;
 pub(crate) mod item;
 pub(crate) mod kri;
 pub mod kuma_zones;

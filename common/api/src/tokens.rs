@@ -3,6 +3,7 @@
 //! This module validates requests. Signing and keys are in `torii_auth`. Tokens are never logged.
 
 pub mod grace_period;
+pub mod hosts;
 pub mod join;
 pub(crate) mod key_usage;
 pub(crate) mod keys;

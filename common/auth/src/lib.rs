@@ -27,8 +27,8 @@ pub use rbac::{
     AccessPolicy, AccessVerb, Action, Identity, PermissionDenied, Permissions, Target, check,
 };
 pub use token::{
-    Claims, DataplaneClaims, DataplaneRole, IssueError, JoinClaims, NodeClaims, TokenError,
-    TokenKind, UserClaims, ZoneClaims, ZoneScope, bearer, bearer_or_raw,
+    Claims, DataplaneClaims, DataplaneRole, HostGrant, IssueError, JoinClaims, NodeClaims,
+    TokenError, TokenKind, UserClaims, ZoneClaims, ZoneScope, bearer, bearer_or_raw,
 };
 pub use trust_bundle::TrustBundle;
 pub use validity::Validity;

@@ -107,9 +107,12 @@ impl Principal {
                 Ok(Self::with_credential(claims.identity(), credential))
             }
             _ if token::unverified_kind(token) == Some(TokenKind::Join) => {
-                let (JoinClaims { join: name, .. }, credential) =
+                let (JoinClaims { join: grant }, credential) =
                     token::verify_with_credential(token, ring, &TokenFamily::User, now)?;
-                let identity = Identity::JoiningHost { name };
+                let identity = Identity::JoiningHost {
+                    invitation: credential.id.clone(),
+                    grant,
+                };
                 Ok(Self::with_credential(identity, credential))
             }
             Ok(_) => Err(TokenError::Malformed {

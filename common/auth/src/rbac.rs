@@ -72,10 +72,12 @@ pub enum Identity {
         /// Address of the new node.
         address: IpAddr,
     },
-    /// A host with a valid join token for a zone or a proxy.
+    /// A host with a valid invitation.
     JoiningHost {
-        /// Name of the zone or proxy.
-        name: String,
+        /// ID of the invitation.
+        invitation: String,
+        /// What the invitation allows.
+        grant: crate::HostGrant,
     },
     /// An unauthenticated caller.
     Anonymous,
@@ -106,7 +108,7 @@ impl fmt::Display for Identity {
             Self::ZoneProxy { scope, name } => write!(f, "{} {name}", scope.as_str()),
             Self::Node => f.write_str("cluster node"),
             Self::JoiningNode { name, .. } => write!(f, "joining node {name}"),
-            Self::JoiningHost { name } => write!(f, "joining host {name}"),
+            Self::JoiningHost { invitation, .. } => write!(f, "host with invitation {invitation}"),
             Self::Anonymous => f.write_str("anonymous caller"),
         }
     }
@@ -134,6 +136,8 @@ pub enum Action {
     ReportDeployments,
     /// `PUT /torii/gateway-api/endpoints`: `torii-kube` reports the endpoints that the store lacks.
     ReportEndpoints,
+    /// Reporting the problems that `torii run` has on its host.
+    ReportHost,
     /// `GET /config`: the control plane's configuration.
     ReadControlPlaneConfig,
     /// `POST /tokens/user`.
@@ -209,7 +213,7 @@ const fn required_callers(action: Action) -> Callers {
             with_any(&[Verb::ViewConfigDump, Verb::ViewStats, Verb::ViewClusters])
         }
         Action::ReadTrafficSamples => Callers::Admins,
-        Action::ReportDeployments | Action::ReportEndpoints => Callers::Admins,
+        Action::ReportDeployments | Action::ReportEndpoints | Action::ReportHost => Callers::Admins,
         Action::ReadControlPlaneConfig => Callers::AllUsers,
         Action::GenerateUserToken => with_any(&[Verb::GenerateUserToken]),
         Action::GenerateZoneToken => with_any(&[Verb::GenerateZoneToken]),
@@ -297,7 +301,8 @@ impl Action {
             Self::ReadTrafficSamples => "read samples of requests",
             Self::ReportDeployments => "report the deployments of Gateways",
             Self::ReportEndpoints => "report the endpoints of Services",
-            Self::ManageTokens => "issue join tokens, revoke tokens or rotate their keys",
+            Self::ReportHost => "report the problems of a host",
+            Self::ManageTokens => "revoke tokens or rotate their keys",
             Self::ReadProxyConfig => "read proxy configuration",
             Self::ReadControlPlaneConfig => "read the control plane configuration",
             Self::GenerateUserToken => "generate user tokens",
@@ -348,7 +353,9 @@ impl Callers {
                 "requires a dataplane token that matches the proxy (`torii generate dataplane-token`)"
             }
             Self::Nodes => "requires a certificate issued by the cluster CA",
-            Self::JoiningNodes => "requires a join token (`torii generate join-token`)",
+            Self::JoiningNodes => {
+                "requires an invitation (`torii host invite`), or the join token of a node"
+            }
             Self::DenyAll => INTERNAL_HINT,
         };
         text.to_owned()

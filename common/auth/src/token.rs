@@ -29,7 +29,9 @@ use crate::principal::Credential;
 use crate::validity::Validity;
 
 pub use self::cipher::TokenCipher;
-pub use self::claims::{Claims, DataplaneClaims, JoinClaims, NodeClaims, UserClaims, ZoneClaims};
+pub use self::claims::{
+    Claims, DataplaneClaims, HostGrant, JoinClaims, NodeClaims, UserClaims, ZoneClaims,
+};
 pub use self::error::{TokenError, TokenKind};
 pub use self::file::{TokenFileError, from_file, from_text};
 pub use self::login_id::LoginId;

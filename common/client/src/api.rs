@@ -6,7 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use http::Method;
-use http::header::{HeaderValue, IF_MATCH};
+use http::header::{HeaderValue, IF_MATCH, IF_NONE_MATCH};
 use serde::Serialize;
 use serde_json::Value;
 use torii_api_types::batch::{AppliedBatch, AppliedDocument};
@@ -38,6 +38,10 @@ pub struct ApplyOptions {
     pub prune: bool,
     /// Takes over resources of other owners.
     pub take_over: bool,
+    /// The host of `torii run` whose files these are. Only what has changed in them is written.
+    pub host: Option<String>,
+    /// With `host`, also writes what has not changed.
+    pub overwrite: bool,
 }
 
 impl ApplyOptions {
@@ -48,6 +52,7 @@ impl ApplyOptions {
             ("skipZones", self.skip_zones),
             ("prune", self.prune),
             ("takeOver", self.take_over),
+            ("overwrite", self.overwrite),
         ];
         let flags = flags.iter().chain(more).filter(|(_, is_set)| *is_set);
         let owner = self
@@ -55,6 +60,7 @@ impl ApplyOptions {
             .iter()
             .map(|owner| format!("owner={}", owner.as_str()));
         let query: Vec<_> = owner
+            .chain(self.host.iter().map(|host| format!("host={host}")))
             .chain(flags.map(|(name, _)| format!("{name}=true")))
             .collect();
         let separator = if query.is_empty() { "" } else { "?" };
@@ -71,6 +77,9 @@ pub struct BatchResponse {
     pub outcomes: Vec<DocumentOutcome>,
     /// Warnings that did not prevent the batch from being accepted.
     pub warnings: Vec<String>,
+    /// The resources that differ from a host's unchanged documents.
+    #[serde(skip)]
+    pub differing: Vec<ResourceKey>,
 }
 
 /// Outcome of one document in a batch.
@@ -263,6 +272,24 @@ impl RestClient {
         Ok((response.revision().ok(), warnings.unwrap_or_default()))
     }
 
+    /// Creates a resource of a kind that has no mesh.
+    ///
+    /// # Errors
+    /// Fails with 412 if it exists.
+    pub async fn create(
+        &self,
+        kind: &Descriptor,
+        name: &str,
+        resource: &Value,
+    ) -> Result<(), ClientError> {
+        let path = format!("{}/{}", collection_path(kind, None), encode_segment(name));
+        let mut request = HttpRequest::new(Method::PUT, path).json(resource)?;
+        request
+            .headers
+            .insert(IF_NONE_MATCH, HeaderValue::from_static("*"));
+        self.request(&request).await.map(drop)
+    }
+
     /// Lists all resources of a kind in one mesh or in all meshes, following pagination.
     ///
     /// # Errors
@@ -446,6 +473,7 @@ impl From<AppliedBatch> for BatchResponse {
             revision: applied.revision.0,
             outcomes: documents.map(to_document_outcome).collect(),
             warnings: applied.warnings,
+            differing: applied.differing,
         }
     }
 }

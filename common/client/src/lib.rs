@@ -16,6 +16,7 @@ mod envoy_admin;
 mod error;
 mod gateway_api;
 mod hostnames;
+mod hosts;
 mod json_lines;
 mod login;
 mod maintenance;

@@ -3,8 +3,8 @@
 use serde::Serialize;
 use torii_api_types::access::{AccessCheckQuery, AccessDecision, AccessSubjectQuery, UserAccess};
 use torii_api_types::tokens::{
-    DataplaneTokenRequest, HostJoinRequest, RevokeRequest, RotateRequest, RotateResponse,
-    TokenList, UserTokenRequest, WhoAmI, ZoneConnection, ZoneTokenRequest,
+    DataplaneTokenRequest, RevokeRequest, RotateRequest, RotateResponse, TokenList,
+    UserTokenRequest, WhoAmI, ZoneConnection, ZoneTokenRequest,
 };
 use torii_resource::http_path::encode_segment;
 
@@ -32,26 +32,6 @@ impl RestClient {
         request: &ZoneTokenRequest,
     ) -> Result<String, ClientError> {
         self.issue_token("/tokens/zone", request).await
-    }
-
-    /// Issues a join token for a zone or a proxy.
-    ///
-    /// # Errors
-    /// Fails if the request is rejected.
-    pub async fn issue_host_join_token(
-        &self,
-        request: &HostJoinRequest,
-    ) -> Result<String, ClientError> {
-        self.issue_token("/torii/tokens/join", request).await
-    }
-
-    /// Exchanges this client's join token for a zone or dataplane token.
-    ///
-    /// # Errors
-    /// Fails if the join token has expired or was used.
-    pub async fn redeem_join_token(&self) -> Result<String, ClientError> {
-        let request = HttpRequest::post("/torii/tokens/redeem");
-        self.receive_token(&request).await
     }
 
     /// Issues a user token (control-plane-api §10.1).
@@ -97,14 +77,14 @@ impl RestClient {
         .await
     }
 
-    async fn issue_token(&self, path: &str, body: &impl Serialize) -> Result<String, ClientError> {
+    pub(super) async fn issue_token(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<String, ClientError> {
         // Safe to retry because a token that was never delivered is harmless.
         let request = HttpRequest::idempotent_post(path).json(body)?;
-        self.receive_token(&request).await
-    }
-
-    async fn receive_token(&self, request: &HttpRequest) -> Result<String, ClientError> {
-        let response = self.request(request).await?;
+        let response = self.request(&request).await?;
         let token = String::from_utf8_lossy(&response.http.body)
             .trim()
             .to_owned();

@@ -138,7 +138,7 @@ impl HttpTransport {
             .header(ACCEPT, "application/json")
             .headers(request.headers.clone())
             .body(request.body.clone());
-        if !request.body.is_empty() {
+        if !request.body.is_empty() || request.method == http::Method::PUT {
             builder = builder.header(CONTENT_TYPE, request.content_type);
         }
         if let Some(token) = token {

@@ -77,6 +77,23 @@ pub fn disk_problems(
     unavailable.into_iter().chain(problems).collect()
 }
 
+/// Returns a warning if a second node may make an operator believe that one can fail.
+pub fn two_nodes_warning(members: &Membership) -> Option<ReportedProblem> {
+    let [first, second] = &members.nodes[..] else {
+        return None;
+    };
+    let voters = [first, second].into_iter().filter(|node| node.voter);
+    let names: Vec<_> = voters.map(|node| node.name.as_str()).collect();
+    let reason = format!(
+        "the store has two nodes, and writes stop if {} fails: add a third",
+        names.join(" or ")
+    );
+    Some(ReportedProblem::warning(
+        ProblemCode::NotFaultTolerant,
+        reason,
+    ))
+}
+
 /// Returns how many more voters may fail before writes stop. `unreachable` is the leader's view.
 /// Only a voter that is known to store entries counts.
 pub fn failure_tolerance(nodes: &[ReportedNode], unreachable: &[UnreachableVoter]) -> usize {

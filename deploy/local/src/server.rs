@@ -32,8 +32,7 @@ pub struct Server {
     launcher: Launcher,
     /// Binary, arguments and additional environment variables for the next start.
     invocation: std::sync::Mutex<Invocation>,
-    /// `None` if the process shares this one's output and environment.
-    log: Option<PathBuf>,
+    log: PathBuf,
     context: PathBuf,
     child: Mutex<Option<Child>>,
 }
@@ -49,21 +48,6 @@ impl Server {
         context: PathBuf,
     ) -> Self {
         Self {
-            log: Some(log),
-            ..Self::attached(name, launcher, program, arguments, context)
-        }
-    }
-
-    /// Creates a stopped process that uses the given context file, and shares the output and the
-    /// `TORII_*` variables of this one.
-    pub fn attached(
-        name: &str,
-        launcher: Launcher,
-        program: &Path,
-        arguments: Vec<String>,
-        context: PathBuf,
-    ) -> Self {
-        Self {
             name: name.to_owned(),
             launcher,
             invocation: std::sync::Mutex::new(Invocation {
@@ -71,7 +55,7 @@ impl Server {
                 args: arguments,
                 environment: BTreeMap::new(),
             }),
-            log: None,
+            log,
             context,
             child: Mutex::new(None),
         }
@@ -84,7 +68,7 @@ impl Server {
             name: name.to_owned(),
             launcher: self.launcher.clone(),
             invocation: std::sync::Mutex::new(self.lock_invocation().clone()),
-            log: Some(self.log().with_file_name(format!("{name}.log"))),
+            log: self.log.with_file_name(format!("{name}.log")),
             context: self.context.clone(),
             child: Mutex::new(None),
         }
@@ -96,9 +80,9 @@ impl Server {
     }
 
     /// Returns the path of the log, which collects standard output and standard error across
-    /// restarts. It is empty for an [attached](Self::attached) process.
+    /// restarts.
     pub fn log(&self) -> &Path {
-        self.log.as_deref().unwrap_or_else(|| Path::new(""))
+        &self.log
     }
 
     /// Returns the process ID while running. For a gateway, this is the ID of `torii dp run`.
@@ -155,14 +139,13 @@ impl Server {
         let invocation = self.lock_invocation().clone();
         let mut command = self.launcher.command(&invocation.program);
         command.args(invocation.args).stdin(Stdio::null());
-        if let Some(path) = &self.log {
-            let open = || {
-                let log = fs::OpenOptions::new().create(true).append(true).open(path);
-                log.map_err(|error| start_error(format!("{}: {error}", path.display())))
-            };
-            command.stdout(open()?).stderr(open()?);
-            clear_torii_env(&mut command);
-        }
+        let path = &self.log;
+        let open = || {
+            let log = fs::OpenOptions::new().create(true).append(true).open(path);
+            log.map_err(|error| start_error(format!("{}: {error}", path.display())))
+        };
+        command.stdout(open()?).stderr(open()?);
+        clear_torii_env(&mut command);
         // Control planes add themselves to the context file, so use the deployment's instead of the
         // user's.
         command.env("TORII_CONFIG", &self.context);

@@ -11,16 +11,21 @@ use tokio::time::Instant;
 use torii_auth::local_ca::{self, CA_CERTIFICATE, LocalCaError};
 use torii_auth::tls::{Ca, TlsError, write_private};
 use torii_cluster::ca_state::{self, CA_KEY};
+use torii_cluster::dial::Dialer;
+use torii_cluster::node_dir::NodeDir;
+use torii_cluster::store;
 use torii_resource::kinds::GlobalSecret;
-use torii_resource::{ResourceKey, Revision};
+use torii_resource::{Resource, ResourceKey, Revision};
 use torii_runtime::clock;
 use torii_store::backup::{Backup, write_view};
 use torii_store::{ClusterVersion, Proposal, Restore, Store, View};
 
 use crate::cluster::cluster_id;
-use crate::zones;
+use crate::config::GlobalConfig;
+use crate::{GlobalStartError, hosts, zones};
 
-const BACKUP_FILE: &str = "state.backup";
+/// The unencrypted backup in a recovery directory.
+pub const BACKUP_FILE: &str = "state.backup";
 /// Keeps a staged part below the size limit of a log entry.
 const PART_BYTES: usize = 1 << 20;
 /// Allowance for the key and the labels of a resource.
@@ -38,6 +43,9 @@ pub enum RecoveryError {
     /// The backup is not that of a global control plane.
     #[error("{BACKUP_FILE} lacks the key of the cluster CA")]
     NoCaKey,
+    /// The node that is to continue the cluster has never received its state.
+    #[error("this node does not have the cluster's data: use another node, or a backup")]
+    NoData,
     /// The CA certificate is invalid, or belongs to another cluster.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -65,7 +73,7 @@ pub(crate) fn restore_ca(dir: &Path, node_dir: &Path) -> Result<(), RecoveryErro
         .get(&ResourceKey::of::<GlobalSecret>("", CA_KEY))
         .and_then(|secret| secret.decode::<GlobalSecret>().ok()?.data)
         .ok_or(RecoveryError::NoCaKey)?;
-    // The store has the certificate only from the first rotation on.
+    // The store has the certificate only after a rotation, or with hosts.
     let certificate = match ca_state::load(&view) {
         Some(rotation) => rotation
             .trust_bundle
@@ -73,7 +81,10 @@ pub(crate) fn restore_ca(dir: &Path, node_dir: &Path) -> Result<(), RecoveryErro
             .first()
             .cloned()
             .unwrap_or_default(),
-        None => fs::read_to_string(dir.join(CA_CERTIFICATE))?,
+        None => match hosts::ca_certificate(&view) {
+            Some(certificate) => certificate,
+            None => fs::read_to_string(dir.join(CA_CERTIFICATE))?,
+        },
     };
     let ca = Ca::from_pem(&certificate, &String::from_utf8_lossy(&key))?;
     fs::create_dir_all(node_dir)?;
@@ -89,11 +100,62 @@ pub(crate) async fn restore_store(dir: &Path, store: &Store) -> Result<(), Recov
         .raise_cluster_version(ClusterVersion::supported(), None)
         .await?;
     let Backup { header, resources } = read(dir)?;
+    install(store, resources, header.revision, header.epoch).await?;
+    // A zone on the same disk needs its resources back.
+    let metadata = zones::restored_senders(&store.view());
+    if !metadata.is_empty() {
+        store
+            .propose(Proposal {
+                metadata,
+                ..Proposal::default()
+            })
+            .await?;
+    }
+    tracing::warn!(revision = %header.revision, time = %header.time, "recovered the cluster from its backup; later writes are lost");
+    Ok(())
+}
+
+/// Makes a stopped node the only member of its cluster, with all the data that it has.
+///
+/// # Errors
+/// Fails if the node is running, or has no data.
+pub async fn force_new_cluster(config: &GlobalConfig) -> Result<(), GlobalStartError> {
+    let mut node_dir = NodeDir::read(&config.node_dir())?;
+    if let Some(address) = config.address {
+        node_dir.set_address(address);
+    }
+    if !store::has_data(&config.store_dir()) {
+        return Err(RecoveryError::NoData.into());
+    }
+    let dialer = Dialer::new(&node_dir.trust_store()?, &node_dir.certificate()?)?;
+    let mut store_config = store::config(&node_dir, config.store_dir(), config.raft_timeouts);
+    store_config.force_new_cluster = true;
+    let store = Store::open(store_config, Some(dialer.transport())).await?;
+    let result = start_epoch(&store).await;
+    store.shutdown().await;
+    Ok(result?)
+}
+
+/// Restores the current state. In its new epoch, zones accept it even if they have seen later writes, and
+/// no longer follow the former members.
+async fn start_epoch(store: &Store) -> Result<(), RecoveryError> {
+    let view = store.linearizable().await?;
+    cluster_id(&view).ok_or(RecoveryError::NoData)?;
+    let resources = view.iter().map(|resource| (**resource).clone()).collect();
+    Ok(install(store, resources, view.revision(), view.epoch()).await?)
+}
+
+async fn install(
+    store: &Store,
+    resources: Vec<Resource>,
+    revision: Revision,
+    epoch: u64,
+) -> Result<(), torii_store::Error> {
     let mut restore = Restore {
         id: 1,
         parts: 0,
-        revision: header.revision,
-        epoch: header.epoch,
+        revision,
+        epoch,
         keep: Vec::new(),
         by: "recovery".to_owned(),
     };
@@ -110,19 +172,7 @@ pub(crate) async fn restore_store(dir: &Path, store: &Store) -> Result<(), Recov
         store.stage(restore.id, restore.parts, part).await?;
         restore.parts += 1;
     }
-    store.restore(restore).await?;
-    // A zone on the same disk needs its resources back.
-    let metadata = zones::restored_senders(&store.view());
-    if !metadata.is_empty() {
-        store
-            .propose(Proposal {
-                metadata,
-                ..Proposal::default()
-            })
-            .await?;
-    }
-    tracing::warn!(revision = %header.revision, time = %header.time, "recovered the cluster from its backup; later writes are lost");
-    Ok(())
+    store.restore(restore).await.map(drop)
 }
 
 fn save(dir: &Path, view: &View, ca_pem: &str) -> io::Result<()> {

@@ -33,7 +33,6 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
         store,
         shared: shared.clone(),
         warnings: Vec::new(),
-        apply_error_file: dir.join(crate::config::APPLY_ERROR_FILE),
         initial_ca_pem: String::new(),
         certificates: tokio::sync::watch::Sender::default().subscribe(),
         api_certificate: None,

@@ -40,8 +40,8 @@ pub enum GlobalStartError {
         "this node has lost its data and was the only member of its cluster. Create a new cluster with `torii global init` and restore a backup into it"
     )]
     DataLost,
-    /// The backup in the recovery directory cannot be restored.
-    #[error("--recovery-dir: {0}. To create a new cluster, empty that directory")]
+    /// The backup in the recovery directory, or the node's own state, cannot be restored.
+    #[error("failed to recover the cluster: {0}")]
     Recovery(#[from] RecoveryError),
     /// The metrics recorder cannot be installed.
     #[error(transparent)]

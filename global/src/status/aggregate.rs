@@ -7,6 +7,7 @@ mod merge;
 mod report_errors;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use torii_api_types::gateway_api::ReportedObjects;
 use torii_api_types::status as document;
@@ -212,6 +213,17 @@ impl StatusAggregate {
             .filter(|state| local_state.is_none_or(|local_state| order(state) < order(local_state)))
             .map(|state| state.process.parse().ok())
             .find(|instance| !is_same_instance(instance.as_ref(), process))
+    }
+
+    /// Returns the address of a Torii zone that is connected to any node.
+    pub(crate) fn zone_address(&self, zone: &str) -> Option<IpAddr> {
+        let local = self.local.get(zone).map(|local| &local.state);
+        let remote = self.remote.values().filter_map(|zones| zones.get(zone));
+        let connected = local
+            .into_iter()
+            .chain(remote)
+            .find(|state| state.connected)?;
+        Some(connected.process.parse::<ZoneInstanceId>().ok()?.address)
     }
 
     /// Records that a zone rejected resources of a type.

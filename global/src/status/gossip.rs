@@ -1,6 +1,7 @@
 //! Shares zone status between nodes. Each node publishes what its connected zones have reported.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -129,6 +130,11 @@ impl SharedStatus {
         process: Option<&ZoneInstanceId>,
     ) -> Option<Option<ZoneInstanceId>> {
         self.lock().conflicting_instance(zone, process)
+    }
+
+    /// Returns the address of a Torii zone that is connected to any node.
+    pub(crate) fn zone_address(&self, zone: &str) -> Option<IpAddr> {
+        self.lock().zone_address(zone)
     }
 
     /// Records that a zone rejected resources of a type.

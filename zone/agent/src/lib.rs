@@ -56,7 +56,7 @@ pub use config::{AgentFlags, START_FROM_SAVED_ENV_VAR};
 pub use drain::OpenConnections;
 pub use envoy::{EnvoyVersion, find_envoy};
 pub use error::DataplaneError;
-pub use reload::request_reload;
+pub use reload::{CommandLine, request_reload};
 
 pub(crate) use access_log::AccessLogs;
 pub(crate) use application_probe::ApplicationProbe;

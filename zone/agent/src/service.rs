@@ -20,7 +20,7 @@ use torii_runtime::StopSignals;
 
 use crate::reload::{ReloadRequest, ReloadSocket};
 use crate::worker::{self, Command, Control, Event, QUEUE_CAPACITY};
-use crate::{AgentFlags, DataplaneError};
+use crate::{AgentFlags, CommandLine, DataplaneError};
 
 /// Time for a successor to get ready.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(60);
@@ -48,7 +48,7 @@ impl AgentFlags {
         if let Some(generation) = worker::inherited_generation() {
             return worker::run_spawned(self, generation, stops).await;
         }
-        let socket = ReloadSocket::listen();
+        let mut socket = ReloadSocket::listen();
         let (event_sender, mut events) = mpsc::channel(QUEUE_CAPACITY);
         let mut service = Service::new(event_sender);
         service.start_worker(0, |control| self.run_worker(control).boxed_local());
@@ -85,6 +85,8 @@ struct Service {
     /// The worker that serves. The others are starting or draining.
     current: u32,
     last_generation: u32,
+    /// That of the worker that serves.
+    command_line: CommandLine,
     state: State,
     reload: Option<Reload>,
 }
@@ -110,6 +112,7 @@ impl Service {
             events,
             current: 0,
             last_generation: 0,
+            command_line: CommandLine::of_this_process(),
             state: State::Starting,
             reload: None,
         }
@@ -139,7 +142,14 @@ impl Service {
                 tracing::info!("reloading");
                 self.send(self.current, Command::Pause);
                 let generation = self.last_generation + 1;
-                self.start_worker(generation, |control| worker::spawn(control).boxed_local());
+                let line = request
+                    .command_line
+                    .as_ref()
+                    .unwrap_or(&self.command_line)
+                    .clone();
+                self.start_worker(generation, |control| {
+                    worker::spawn(control, line).boxed_local()
+                });
                 let deadline = Instant::now() + RELOAD_TIMEOUT;
                 self.reload = Some(Reload { request, deadline });
                 return;
@@ -174,7 +184,10 @@ impl Service {
                 self.current = generation;
                 self.drain_earlier(MAX_EARLIER_WORKERS);
                 tracing::info!("reloaded; the previous Envoy finishes its requests");
-                if let Some(reload) = self.reload.take() {
+                if let Some(mut reload) = self.reload.take() {
+                    if let Some(line) = reload.request.command_line.take() {
+                        self.command_line = line;
+                    }
                     reload.request.reply(Ok(()));
                 }
             }

@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use torii_runtime::StopSignals;
 use torii_runtime::process::{Child, Launcher};
 
-use crate::{AgentFlags, DataplaneError};
+use crate::{AgentFlags, CommandLine, DataplaneError};
 
 /// Environment variable with the number of the reload that started a process.
 const GENERATION_VARIABLE: &str = "TORII_RELOAD_GENERATION";
@@ -107,18 +107,22 @@ pub(crate) fn inherited_generation() -> Option<u32> {
     std::env::var(GENERATION_VARIABLE).ok()?.parse().ok()
 }
 
-/// Runs a worker in a new process with the command line of this one, and returns its exit code.
+/// Runs a worker in a new process and returns its exit code.
 ///
 /// # Errors
 /// Fails if the process cannot be started.
-pub(crate) async fn spawn(mut control: Control) -> Result<u8, DataplaneError> {
+pub(crate) async fn spawn(mut control: Control, line: CommandLine) -> Result<u8, DataplaneError> {
     let run = async {
         let (own_end, child_end) = StdUnixStream::pair()?;
-        let mut arguments = std::env::args_os();
+        let mut arguments = line.arguments.into_iter();
         let program = PathBuf::from(arguments.next().unwrap_or_default());
         let mut command = Launcher::from_current_exe().command(&program);
         command
             .args(arguments)
+            .env_clear()
+            .envs(line.variables)
+            // Its failure is not that of the service.
+            .env_remove("NOTIFY_SOCKET")
             .env(GENERATION_VARIABLE, control.generation.to_string())
             .stdin(OwnedFd::from(child_end));
         let mut child = Child::spawn(command).await?;

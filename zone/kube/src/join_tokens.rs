@@ -96,13 +96,11 @@ impl NodeTracker {
             .retain(|node| self.unreachable_since.contains_key(node));
     }
 
-    /// Returns `true` if the node is a voter and has not been unreachable for too long.
+    /// Returns `true` if the node has joined, and has not been unreachable for too long.
     fn is_healthy(&self, node: &str, members: &[MemberInfo], now: Instant) -> bool {
-        let is_voter = members
-            .iter()
-            .any(|member| member.voter && member.name == node);
         let since = self.unreachable_since.get(node);
-        is_voter && since.is_none_or(|since| now.duration_since(*since) < MEMBER_LOST_TIMEOUT)
+        has_joined(members, node)
+            && since.is_none_or(|since| now.duration_since(*since) < MEMBER_LOST_TIMEOUT)
     }
 }
 
@@ -167,11 +165,7 @@ async fn reconcile(
     let mut expirations = token_expirations(&current);
     let mut data = current.data.unwrap_or_default();
     expirations.retain(|node, _| data.contains_key(node));
-    let is_member = |node: &str| {
-        members
-            .iter()
-            .any(|member| member.voter && member.name == node)
-    };
+    let is_member = |node: &str| has_joined(&members, node);
     let is_used = |node: &&String| is_member(node) && !tracker.rejoining.contains(*node);
     let used: Vec<String> = expirations.keys().filter(is_used).cloned().collect();
     for node in &used {
@@ -208,6 +202,12 @@ async fn reconcile(
     let expirations = serde_json::to_string(&expirations).map_err(|error| error.to_string())?;
     let written = write(client, namespace, data, expirations).await;
     written.map(|()| false).map_err(|error| error.to_string())
+}
+
+/// The second node of a global control plane remains a learner until the third has joined.
+fn has_joined(members: &[MemberInfo], node: &str) -> bool {
+    let mut own_entries = members.iter().filter(|member| member.name == node);
+    own_entries.any(|member| member.voter || members.len() == 2)
 }
 
 async fn write(
@@ -319,6 +319,20 @@ mod tests {
             Some("c"),
             "new node b has not joined"
         );
+    }
+
+    #[test]
+    fn third_node_gets_token_while_second_is_learner() {
+        let nodes = ["a", "b", "c"].map(str::to_owned);
+        let members = [("a", true), ("b", false)].map(|(name, voter)| MemberInfo {
+            name: name.to_owned(),
+            voter,
+            ..MemberInfo::default()
+        });
+        let is_member = |node: &str| has_joined(&members, node);
+        let none = BTreeMap::new();
+        let next = next_without_token(&nodes, is_member, is_member, &none, clock::now());
+        assert_eq!(next, Some(&nodes[2]));
     }
 
     #[test]

@@ -18,6 +18,7 @@ use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
 use torii_api::tokens::grace_period;
 use torii_api::{AuthenticatedRequest, Problem, Routes, inspect::proxy_query};
 use torii_api_types::gateway_api::{GatewayDeployment, UnstoredEndpoints};
+use torii_api_types::hosts::HostProblem;
 use torii_api_types::maintenance::AcceptGlobalResponse;
 use torii_api_types::status as document;
 use torii_api_types::status::{ControlPlaneRole, Status, ZoneKind};
@@ -78,6 +79,7 @@ pub(crate) fn zone_routes() -> Routes {
             routes!(put_gateway_deployments)
         })
         .route(Action::ReportEndpoints, || routes!(put_endpoints))
+        .route(Action::ReportHost, || routes!(put_host_problems))
         .merge(members::routes(ClusterKind::Zone))
         .merge(torii_api::status::routes())
         .merge(torii_api::rollouts::routes())
@@ -147,6 +149,27 @@ async fn put_endpoints(
     let list = serde_json::from_slice(&request.body)
         .map_err(|error| Problem::bad_request(format!("invalid list of endpoints: {error}")))?;
     state.queries.engine.serve_endpoints(list).await;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Replaces the errors that `torii run` has found on the zone's host.
+///
+/// Nothing is stored, so it works on a full disk. `torii run` repeats the request after each start of the zone.
+#[utoipa::path(
+    put, path = "/torii/host-problems", operation_id = "putHostProblems", tag = "Status",
+    request_body = [HostProblem],
+    responses((status = 204, description = "Status shows the problems.")),
+)]
+async fn put_host_problems(
+    Extension(state): Extension<Arc<ZoneRouteState>>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    request.require(Action::ReportHost)?;
+    let problems = serde_json::from_slice(&request.body)
+        .map_err(|error| Problem::bad_request(format!("invalid list of problems: {error}")))?;
+    state
+        .kds_status
+        .send_modify(|status| status.host_problems = problems);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

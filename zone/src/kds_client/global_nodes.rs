@@ -5,10 +5,7 @@ use std::net::IpAddr;
 
 use torii_auth::tls::write_public;
 
-use crate::config::{GlobalAddress, ZoneConfig};
-
-/// Name of the file in the data directory. It has one IP address per line.
-const FILE: &str = "global-nodes";
+use crate::config::{GLOBAL_NODES_FILE as FILE, GlobalAddress, ZoneConfig};
 
 /// Saves the addresses that the global has reported. An empty list means that they have not changed.
 pub(super) async fn save(config: &ZoneConfig, nodes: &[String]) {

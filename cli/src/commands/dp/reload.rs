@@ -26,7 +26,7 @@ pub(super) struct Reload {
 
 impl Reload {
     pub(super) async fn run(self) -> Result<Exit, Failure> {
-        torii_agent::request_reload(self.pid).await?;
+        torii_agent::request_reload(self.pid, None).await?;
         Ok(Exit::Code(0))
     }
 }

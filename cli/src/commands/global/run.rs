@@ -27,6 +27,11 @@ pub(super) struct Run {
     #[command(flatten)]
     flags: GlobalFlags,
 
+    /// Make this stopped node the only member of its cluster, and exit. Only for a cluster whose other nodes are
+    /// lost for good: the writes that only they have are lost too
+    #[arg(long)]
+    force_new_cluster: bool,
+
     #[command(flatten)]
     server: ServerFlags,
 }
@@ -45,6 +50,15 @@ impl Run {
                 config.api_key_file.as_deref(),
                 &config.san,
             );
+        }
+        if self.force_new_cluster {
+            torii_global::force_new_cluster(&config)
+                .await
+                .map_err(|error| Failure::Other(error.to_string()))?;
+            tracing::info!(
+                "this node is now the only member; start it without --force-new-cluster"
+            );
+            return Ok(Exit::Success);
         }
         config.address = join(JoinSettings {
             kind: ClusterKind::Global,

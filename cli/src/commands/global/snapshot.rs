@@ -134,7 +134,10 @@ impl Save {
     }
 }
 
-fn read_backup(path: &Path, key_file: Option<&Path>) -> Result<Backup, Failure> {
+pub(in crate::commands) fn read_backup(
+    path: &Path,
+    key_file: Option<&Path>,
+) -> Result<Backup, Failure> {
     let keys = load_keys(key_file, StoreKeys::read)?;
     let file = File::open(path).map_err(|source| Failure::Read {
         path: path.to_owned(),
@@ -168,7 +171,7 @@ fn write_backup(path: &Path, backup: &Backup, keys: Option<&StoreKeys>) -> io::R
     torii_global::backup::write_file(path, &bytes)
 }
 
-fn describe(header: &Header) -> String {
+pub(in crate::commands) fn describe(header: &Header) -> String {
     format!(
         "backup of revision {} (epoch {}), {} resources, created {}{}\n",
         header.revision,

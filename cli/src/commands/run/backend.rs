@@ -19,7 +19,7 @@ const NAME: &str = "app";
 const CA_NAME: &str = "app-ca";
 
 /// The flags that describe the application.
-#[derive(Args, Debug, Default)]
+#[derive(Args, Clone, Debug, Default)]
 pub(super) struct BackendArgs {
     /// The application: HOST:PORT or unix:PATH. Start with https:// for TLS, or with h2c:// for HTTP/2
     /// without TLS. Repeat it to balance over several hosts

@@ -1,28 +1,32 @@
-//! Issues certificates from the host's local CA, for the listeners with a local name and no other certificate.
+//! Issues certificates from the installation's local CA, for the listeners with a local name and no other certificate.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
-use torii_auth::local_ca::{self, CA_CERTIFICATE};
+use torii_auth::tls::{Ca, CertificateInfo, IssuedCertificate, certificates_from_pem};
 use torii_client::RestClient;
+use torii_host::Host;
 use torii_resource::edge::{ACME_OPTION, ACMECertificate};
 use torii_resource::gateway_api::{NamespacedName, TLSSecret};
-use torii_resource::{JsonKind as _, ResourceKey, labels};
+use torii_resource::kinds::GlobalSecret;
+use torii_resource::{JsonKind as _, Kind as _, ResourceKey, labels};
 use torii_runtime::clock;
 
-use super::files::OWNER;
-use super::host::DataDir;
+use super::source::OWNER;
 use crate::commands::manifests::Manifests;
 use crate::error::Failure;
 use crate::output::{print, to_yaml};
 
-const LOCAL_CA_DIR: &str = "local-ca";
-/// Validity of a certificate from the local CA, which is the most that Apple's systems accept. Each start
-/// issues a new one.
+/// The GlobalSecret with the certificate and the key of the local CA. Zones do not receive it.
+const CA_SECRET: &str = "local-ca";
+/// The copy of its certificate in the data directory.
+const CA_FILE: &str = "local-ca/ca.crt";
+/// Validity of a certificate from the local CA, which is the most that Apple's systems accept.
 const LOCAL_VALIDITY: Duration = Duration::from_secs(824 * 24 * 3600);
 /// Domains for which no public CA issues certificates (RFC 2606, RFC 6762, RFC 8375 and ICANN's `.internal`).
 const LOCAL_DOMAINS: [&str; 6] = [
@@ -92,83 +96,138 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// The certificates that this process has issued. A save that keeps their names does not replace them.
-#[derive(Debug)]
-pub(super) struct LocalCertificates {
-    dir: PathBuf,
-    /// The `data` of a Secret, by its hostnames.
-    issued: BTreeMap<BTreeSet<String>, Value>,
+/// Provides the Secrets of listeners with local names.
+pub(super) struct LocalCertificates<'a> {
+    host: &'a Host,
+    /// The hostnames about whose CA the user has been told.
+    announced: RefCell<BTreeSet<BTreeSet<String>>>,
 }
 
-impl LocalCertificates {
-    pub(super) fn new(dir: &DataDir) -> Self {
+impl<'a> LocalCertificates<'a> {
+    pub(super) fn new(host: &'a Host) -> Self {
         Self {
-            dir: dir.file(LOCAL_CA_DIR),
-            issued: BTreeMap::new(),
+            host,
+            announced: RefCell::default(),
         }
     }
 
     /// Adds the missing Secrets to `manifests`, except those that somebody else has stored. Returns their keys.
+    /// A stored certificate that is still good is kept, so all hosts and all starts agree on it.
     pub(super) async fn add_missing(
-        &mut self,
+        &self,
         manifests: &mut Manifests,
         global: &RestClient,
     ) -> Result<BTreeSet<ResourceKey>, Failure> {
         let mut added = BTreeSet::new();
-        let missing = missing_secrets(manifests);
-        self.issued
-            .retain(|hosts, _| missing.values().any(|wanted| wanted == hosts));
-        for (name, hosts) in missing {
-            match global
-                .get(&TLSSecret::DESCRIPTOR, "", &name.resource_name())
-                .await
-            {
+        let mut loaded = None;
+        for (name, hosts) in missing_secrets(manifests) {
+            let key = ResourceKey::new(TLSSecret::DESCRIPTOR.name, "", &name.resource_name());
+            let stored = match global.get(&TLSSecret::DESCRIPTOR, "", &key.name).await {
                 Ok(stored) if stored["labels"][labels::OWNER] != OWNER => continue,
-                Err(error) if error.status() != Some(404) => return Err(error.into()),
-                _ => {}
-            }
-            let data = self.issue(hosts)?;
+                Ok(stored) => TLSSecret::deserialize(&stored["spec"]).ok(),
+                Err(error) if error.status() == Some(404) => None,
+                Err(error) => return Err(error.into()),
+            };
+            let ca = match &mut loaded {
+                Some(ca) => ca,
+                None => loaded.insert(load_ca(global).await?),
+            };
+            let pair = match stored.filter(|stored| is_current(stored, &hosts, ca)) {
+                Some(stored) => stored,
+                None => issue(ca, &hosts)?,
+            };
+            self.announce(hosts, ca);
             let secret = json!({
                 "apiVersion": "v1",
                 "kind": "Secret",
                 "metadata": {"name": &*name.name, "namespace": &*name.namespace},
                 "type": "kubernetes.io/tls",
-                "data": data,
+                "data": {"tls.crt": BASE64.encode(pair.certificate), "tls.key": BASE64.encode(pair.key)},
             });
             manifests.append(&Manifests::from_text(to_yaml(&secret)?)?);
-            added.insert(ResourceKey::new(
-                TLSSecret::DESCRIPTOR.name,
-                "",
-                &name.resource_name(),
-            ));
+            added.insert(key);
         }
         Ok(added)
     }
 
-    fn issue(&mut self, hosts: BTreeSet<String>) -> Result<Value, Failure> {
-        if let Some(data) = self.issued.get(&hosts) {
-            return Ok(data.clone());
-        }
-        let failure = |error: &dyn std::fmt::Display| Failure::Other(format!("local CA: {error}"));
+    /// Copies the CA's certificate to the data directory, for clients.
+    fn announce(&self, hosts: BTreeSet<String>, ca: &Ca) {
+        let dir = self.host.dir();
+        let written = dir.write(CA_FILE, ca.certificate_pem());
         let names: Vec<_> = hosts.iter().map(String::as_str).collect();
-        let subject = names.first().copied().unwrap_or_default();
-        let certificate = local_ca::load_or_create(&self.dir, "Torii local CA", clock::now())
-            .map_err(|error| failure(&error))?
-            .issue(subject, names.iter().copied(), LOCAL_VALIDITY, clock::now())
-            .map_err(|error| failure(&error))?;
-        // Serving goes on if the output is closed.
-        let _ = print(&format!(
-            "Clients of {} must trust the local CA in {}",
-            names.join(", "),
-            self.dir.join(CA_CERTIFICATE).display()
-        ));
-        let data = json!({
-            "tls.crt": BASE64.encode(&certificate.certificate_pem),
-            "tls.key": BASE64.encode(&certificate.key_pem),
-        });
-        self.issued.insert(hosts, data.clone());
-        Ok(data)
+        let text = match written {
+            Ok(()) => format!(
+                "Clients of {} must trust the local CA in {}",
+                names.join(", "),
+                dir.file(CA_FILE).display()
+            ),
+            Err(error) => error.to_string(),
+        };
+        if self.announced.borrow_mut().insert(hosts) {
+            // Serving goes on if the output is closed.
+            let _ = print(&text);
+        }
     }
+}
+
+/// Returns the local CA, after creating it if the store has none.
+async fn load_ca(global: &RestClient) -> Result<Ca, Failure> {
+    let kind = &GlobalSecret::DESCRIPTOR;
+    let mut stored = global.get(kind, "", CA_SECRET).await;
+    if stored
+        .as_ref()
+        .is_err_and(|error| error.status() == Some(404))
+    {
+        // Its name tells its certificates from those of an earlier CA.
+        let name = format!("Torii local CA {:.0}", clock::now());
+        let ca = Ca::generate(&name, clock::now()).map_err(failure)?;
+        let data = BASE64.encode(format!("{}{}", ca.certificate_pem(), ca.key_pem()));
+        let secret = json!({"type": kind.name, "name": CA_SECRET, "data": data});
+        match global.create(kind, CA_SECRET, &secret).await {
+            Ok(()) => return Ok(ca),
+            // Another host was faster.
+            Err(error) if error.status() == Some(412) => {
+                stored = global.get(kind, "", CA_SECRET).await
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let data = BASE64.decode(stored?["data"].as_str().unwrap_or_default());
+    let pair = IssuedCertificate::from_pem(&String::from_utf8_lossy(&data.map_err(failure)?));
+    let pair = pair.map_err(failure)?;
+    Ca::from_pem(&pair.certificate_pem, &pair.key_pem).map_err(failure)
+}
+
+/// Returns whether a certificate is from `ca`, has exactly these names, and has a third of its time left.
+fn is_current(stored: &TLSSecret, hosts: &BTreeSet<String>, ca: &Ca) -> bool {
+    let parse = |pem: &str| {
+        let certificates = certificates_from_pem(pem.as_bytes()).ok()?;
+        CertificateInfo::parse(certificates.first()?).ok()
+    };
+    let (Some(leaf), Some(ca)) = (parse(&stored.certificate), parse(ca.certificate_pem())) else {
+        return false;
+    };
+    let left = u64::try_from(leaf.not_after - clock::now().as_second()).unwrap_or(0);
+    leaf.issuer == ca.common_name
+        && leaf.dns_names.into_iter().collect::<BTreeSet<_>>() == *hosts
+        && left > LOCAL_VALIDITY.as_secs() / 3
+}
+
+fn issue(ca: &Ca, hosts: &BTreeSet<String>) -> Result<TLSSecret, Failure> {
+    let names = hosts.iter().map(String::as_str);
+    let subject = names.clone().next().unwrap_or_default();
+    let issued = ca.issue(subject, names, LOCAL_VALIDITY, clock::now());
+    let issued = issued.map_err(failure)?;
+    Ok(TLSSecret {
+        certificate: issued.certificate_pem,
+        key: issued.key_pem,
+    })
+}
+
+fn failure(error: impl std::fmt::Display) -> Failure {
+    Failure::Other(format!(
+        "the local CA in GlobalSecret {CA_SECRET}: {error}. Delete it to get a new one"
+    ))
 }
 
 #[cfg(test)]

@@ -1,259 +1,240 @@
-//! Applies the resources of `torii run`, and again whenever one of their files is saved.
+//! Applies what changes in the files of `torii run`, and tells status where the store differs from them.
+//!
+//! It is an ordinary client. The control plane decides what has changed, in `host_files.rs` of `torii-api`.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
-use std::net::{IpAddr, Ipv4Addr};
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use futures::StreamExt as _;
-use inotify::{EventStream, Inotify, WatchMask};
+use tokio::sync::oneshot;
 use torii_api_types::status::ProblemCode;
 use torii_client::{BatchResponse, ClientError, RestClient};
-use torii_global::config::APPLY_ERROR_FILE;
+use torii_host::Host;
+use torii_host::control::Responder;
 use torii_resource::duration::DurationArg;
-use torii_resource::format;
+use torii_resource::text::short_list;
 
-use super::admin::LocalAdmin;
 use super::certificates::LocalCertificates;
-use super::gateways::WantedProxy;
-use super::host::DataDir;
-use super::processes::Processes;
-use super::site::Site;
-use super::writer::Writer;
-use super::{failover, ports};
-use crate::commands::batch_arg::BatchArgs;
-use crate::commands::manifests::{self, Manifests};
+use super::failover;
+use super::source::{Source, Watcher};
+use super::writer::{Part, Writer, Written};
 use crate::commands::wait::Wait;
 use crate::error::Failure;
 use crate::output::{Terminal, error, issue, print};
 
-/// The value of `torii.io/owner` on the resources.
-pub(super) const OWNER: &str = "torii-run";
-/// Time without an event after which the files are read. Saving a file takes several steps.
-const SETTLE_TIME: Duration = Duration::from_millis(100);
+/// Time for which changes of the store are collected.
+const STORE_SETTLE_TIME: Duration = Duration::from_millis(100);
 /// Time after which a failed change is tried again. Its cause need not be in the files.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Time after which the certificates of the local CA are checked, although nothing has changed.
+const RENEWAL_INTERVAL: Duration = Duration::from_hours(24);
 /// Time for a new proxy to start and for a certificate to be issued, after which problems are printed.
 const SERVING_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time after which the errors of a saved change are printed, although the wait goes on.
 const FEEDBACK_TIME: Duration = Duration::from_secs(1);
+/// Number of differing resources that status names.
+const MAX_NAMED: usize = 5;
 
-/// What one attempt to apply the resources leaves for the next.
-struct ApplyState {
-    certificates: LocalCertificates,
-    /// The warnings about skipped files, which are printed only when they are new.
-    skipped: BTreeSet<String>,
-}
-
-/// Where the resources come from.
-#[derive(Debug)]
-pub(super) enum Source {
-    /// `--from` and `--to`.
-    Site(Box<Site>),
-    /// `-f`.
-    Files(PathBuf),
-}
-
-impl Source {
-    fn batch(&self) -> BatchArgs {
-        let files = match self {
-            Self::Site(..) => Vec::new(),
-            Self::Files(path) => vec![path.clone()],
-        };
-        BatchArgs::whole_state(files, OWNER.parse().ok())
+/// Applies the resources now, and whenever they or their stored versions change.
+pub(super) async fn follow(source: Option<&Source>, host: &Host, terminal: Terminal) -> ! {
+    let Some(source) = source else {
+        host.holds_store().await;
+        host.set_started();
+        refuse_requests(host, "`torii run` has neither files nor --from").await
+    };
+    let mut watcher = Watcher::new(source, terminal);
+    if !source.is_empty_directory() {
+        host.report_files(Some(format!(
+            "{source} have not been compared with the store yet"
+        )));
     }
-
-    fn is_empty_directory(&self) -> bool {
-        matches!(self, Self::Files(path) if fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|entry| is_hidden(&entry)))))
-    }
-
-    /// Checks the resources and their ports, and writes nothing.
-    pub(super) fn check(&self, address: Option<IpAddr>) -> Result<(), Failure> {
-        let manifests = match self {
-            _ if self.is_empty_directory() => return Ok(()),
-            Self::Site(site) => Manifests::from_text(site.resources()?)?,
-            Self::Files(_) => self.batch().read_with(&mut |_| {})?,
-        };
-        let address = address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        for port in failover::ports(&manifests) {
-            let fix = "set spec.failover.port of the GlobalTrafficPolicy in the files of -f";
-            ports::check(address, port, "failover", "--gateway-address", fix)?;
-        }
-        let documents = format::parse_values(&manifests.body, "").unwrap_or_default();
-        for wanted in documents
-            .iter()
-            .filter_map(|(_, document)| WantedProxy::of(document))
-        {
-            for port in wanted.ports {
-                let fix = match self {
-                    Self::Site(site) => site.port_fix(port),
-                    Self::Files(_) => "change the port of its listener",
-                };
-                ports::check(address, port, &wanted.gateway, "--gateway-address", fix)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the files' content, to tell whether an event has changed it, and their directories.
-    fn snapshot(&self) -> (Vec<String>, BTreeSet<PathBuf>) {
-        let paths = match self {
-            Self::Site(site) => site.files(),
-            Self::Files(path) => vec![path.clone()],
-        };
-        let mut dirs = BTreeSet::new();
-        for path in &paths {
-            // The parent has the event when the path, or a link on the way to it, is replaced.
-            let absolute = std::path::absolute(path).unwrap_or_default();
-            let steps = absolute.ancestors();
-            let replaceable = steps.filter(|step| *step == absolute || step.is_symlink());
-            dirs.extend(replaceable.filter_map(Path::parent).map(Path::to_owned));
-            add_directories(path, &mut dirs);
-        }
-        let content = match manifests::read_files(&paths, &mut drop) {
-            Ok(files) => files
-                .into_iter()
-                .flat_map(|file| [file.name, file.text])
-                .collect(),
-            Err(error) => vec![error.to_string()],
-        };
-        (content, dirs)
-    }
-
-    /// Applies the resources now and after every change. A failure leaves the stored ones as they are.
-    pub(super) async fn follow(
-        &self,
-        admin: &LocalAdmin,
-        processes: &Processes,
-        terminal: Terminal,
-    ) -> Result<!, Failure> {
-        let mut events = Inotify::init()
-            .and_then(|inotify| inotify.into_event_stream(vec![0; 4096]))
-            .map_err(|error| watch_failure(&error))?;
-        let mut reported = None;
-        let mut is_start = true;
-        let mut state = ApplyState {
-            certificates: LocalCertificates::new(&processes.dir),
-            skipped: BTreeSet::new(),
-        };
+    if !host.holds_store().await {
+        host.set_started();
         loop {
-            let content = self.watch(&events, terminal);
-            let work = async {
-                loop {
-                    let result = Box::pin(self.apply(admin, processes, &mut state, terminal)).await;
-                    record_failure(&processes.dir, result.as_ref().err(), terminal);
-                    match result {
-                        Ok(Some((client, applied))) => {
-                            break self.report(&client, &applied, is_start, terminal).await;
-                        }
-                        Ok(None) => break,
-                        Err(failure) if reported.as_ref() == Some(&failure.to_string()) => {}
-                        Err(failure) => {
-                            error::report(&failure, terminal);
-                            error::note("the previous resources are still served", terminal);
-                            reported = Some(failure.to_string());
-                        }
-                    }
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
-                std::future::pending::<!>().await
-            };
-            let changed = async {
-                while self.watch(&events, terminal) == content {
-                    let event = events.next().await.transpose();
-                    event.map_err(|error| watch_failure(&error))?;
-                    // A directory that is never quiet must not delay a change for long.
-                    let deadline = Instant::now() + 10 * SETTLE_TIME;
-                    while Instant::now() < deadline
-                        && tokio::time::timeout(SETTLE_TIME, events.next())
-                            .await
-                            .is_ok()
-                    {}
-                }
-                Ok::<_, Failure>(())
-            };
+            let problem = format!(
+                "{source} are not applied, because this host does not hold the store: move them to one that does"
+            );
+            host.report_files((!source.is_empty_directory()).then(|| problem.clone()));
             tokio::select! {
-                never = work => match never {},
-                changed = changed => changed?,
+                () = watcher.changed() => {}
+                never = refuse_requests(host, &problem) => never,
             }
-            reported = None;
-            is_start = false;
         }
     }
-
-    /// Watches the directories that exist now, and returns what is in them afterwards.
-    fn watch(&self, events: &EventStream<Vec<u8>>, terminal: Terminal) -> Vec<String> {
-        let mask = WatchMask::CLOSE_WRITE | WatchMask::CREATE | WatchMask::DELETE | WatchMask::MOVE;
-        for dir in self.snapshot().1 {
-            if let Err(cause) = events.watches().add(&dir, mask)
-                && cause.kind() == io::ErrorKind::StorageFull
+    let files = Files {
+        source,
+        host,
+        terminal,
+        certificates: LocalCertificates::new(host),
+        skipped: RefCell::default(),
+    };
+    let mut is_start = true;
+    loop {
+        let (applied, first_result) = oneshot::channel();
+        let announce = async {
+            if let Ok(Part {
+                client, response, ..
+            }) = first_result.await
             {
-                error::warn(&watch_failure(&cause).to_string(), terminal);
+                files.print_result(&client, &response, is_start).await;
             }
+            host.set_started();
+            std::future::pending::<!>().await
+        };
+        tokio::select! {
+            never = Box::pin(files.keep_applied(applied)) => never,
+            never = Box::pin(announce) => never,
+            () = watcher.changed() => is_start = false,
         }
-        self.snapshot().0
+    }
+}
+
+async fn refuse_requests(host: &Host, reason: &str) -> ! {
+    loop {
+        host.next_apply_request().await.reply(Err::<(), _>(reason));
+    }
+}
+
+struct Files<'a> {
+    source: &'a Source,
+    host: &'a Host,
+    terminal: Terminal,
+    certificates: LocalCertificates<'a>,
+    /// The warnings about skipped files, which are printed only when they are new.
+    skipped: RefCell<BTreeSet<String>>,
+}
+
+impl Files<'_> {
+    /// Sends one version of the files again and again. `applied` gets the first result that has resources.
+    async fn keep_applied(&self, applied: oneshot::Sender<Part>) -> ! {
+        let host = self.host;
+        let mut applied = Some(applied);
+        let mut request: Option<Responder> = None;
+        let mut reported = None;
+        loop {
+            let result = Box::pin(self.apply(request.is_some())).await;
+            let problem = match &result {
+                Ok(written) => self.difference(written),
+                Err(failure) => Some(self.describe(failure)),
+            };
+            if problem != reported {
+                match (&result, &problem) {
+                    (Err(failure), _) => {
+                        error::report(failure, self.terminal);
+                        error::note("the previous resources are still served", self.terminal);
+                    }
+                    (Ok(_), Some(problem)) => error::warn(problem, self.terminal),
+                    (Ok(_), None) => {}
+                }
+                reported.clone_from(&problem);
+            }
+            host.report_files(problem.clone());
+            if let Some(request) = request {
+                request.reply(problem.clone().map_or(Ok(()), Err));
+            }
+            match &result {
+                Ok(Written { global, .. }) if !global.response.outcomes.is_empty() => {
+                    if let Some(applied) = applied.take() {
+                        // The receiver lives as long as this function runs.
+                        drop(applied.send(global.clone()));
+                    }
+                }
+                _ => host.set_started(),
+            }
+            let store_changed = async {
+                match &result {
+                    Ok(written) => tokio::select! {
+                        () = written.global.changed() => {}
+                        () = written.zone.changed() => {}
+                    },
+                    Err(_) => std::future::pending().await,
+                }
+                tokio::time::sleep(STORE_SETTLE_TIME).await;
+            };
+            let delay = if problem.is_some() {
+                RETRY_DELAY
+            } else {
+                RENEWAL_INTERVAL
+            };
+            request = tokio::select! {
+                () = store_changed => None,
+                () = tokio::time::sleep(delay) => None,
+                request = host.next_apply_request() => Some(request),
+            };
+        }
     }
 
-    async fn apply(
-        &self,
-        admin: &LocalAdmin,
-        processes: &Processes,
-        state: &mut ApplyState,
-        terminal: Terminal,
-    ) -> Result<Option<(RestClient, BatchResponse)>, Failure> {
-        let batch = self.batch();
-        let mut manifests = match self {
-            Self::Site(site) => Manifests::from_text(site.resources()?)?,
-            // As with `torii apply --prune`, this may be a failed checkout.
-            Self::Files(path) if self.is_empty_directory() => {
-                let note = format!(
-                    "{} is empty; nothing is changed until it has a file",
-                    path.display()
-                );
-                error::note(&note, terminal);
-                return Ok(None);
+    async fn apply(&self, overwrite: bool) -> Result<Written, Failure> {
+        let terminal = self.terminal;
+        let known = self.skipped.take();
+        let mut manifests = self.source.read(&mut |skipped| {
+            let warning = skipped.to_string();
+            if !skipped.is_hidden() && !known.contains(&warning) {
+                error::warn(&warning, terminal);
             }
-            Self::Files(_) => {
-                let known = std::mem::take(&mut state.skipped);
-                batch.read_with(&mut |skipped| {
-                    let warning = skipped.to_string();
-                    if !skipped.is_hidden() && !known.contains(&warning) {
-                        error::warn(&warning, terminal);
-                    }
-                    state.skipped.insert(warning);
-                })?
-            }
-        };
-        let client = admin.client().await?;
-        let local_certificates = state
+            self.skipped.borrow_mut().insert(warning);
+        })?;
+        let client = self.host.global().await?;
+        let local_certificates = self
             .certificates
             .add_missing(&mut manifests, &client)
             .await?;
         let needs_mtls = failover::needs_mtls(&manifests);
+        let mut batch = self.source.batch();
+        (batch.host, batch.overwrite) = (Some(self.host.name()), overwrite);
         let writer = Writer {
             batch,
             global: &client,
             local_certificates,
-            processes,
+            host: self.host,
             terminal,
         };
-        let applied = Box::pin(writer.write(manifests)).await?;
+        let written = Box::pin(writer.write(manifests)).await?;
         if needs_mtls {
             failover::enable_mtls(&client, terminal).await?;
         }
-        Ok(Some((client, applied)))
+        Ok(written)
+    }
+
+    fn describe(&self, failure: &Failure) -> String {
+        let mut text = format!("{} are not applied: {failure}", self.source);
+        if let Failure::Client(ClientError::Rejected(problem)) = failure {
+            for line in problem.lines() {
+                text.push('\n');
+                text.push_str(&line);
+            }
+        }
+        text.replace('\n', "; ")
+    }
+
+    /// Says which resources differ from the files, and how to settle that.
+    fn difference(&self, written: &Written) -> Option<String> {
+        let Written { global, zone } = written;
+        let differing = global
+            .response
+            .differing
+            .iter()
+            .chain(&zone.response.differing);
+        let names = short_list(differing, ", ", MAX_NAMED);
+        if names.is_empty() {
+            return None;
+        }
+        let source = self.source;
+        let host = self.host.name();
+        Some(if source.is_empty_directory() {
+            format!(
+                "{source} are gone, and their resources are kept: {names}. Restore the files, or run `torii host apply-files` on {host} to delete the resources"
+            )
+        } else {
+            format!(
+                "{source} differ from a newer write, which is kept: {names}. Make the same change in them, or run `torii host apply-files` on {host} to overwrite it"
+            )
+        })
     }
 
     /// Prints whether the resources are served.
-    async fn report(
-        &self,
-        client: &RestClient,
-        applied: &BatchResponse,
-        is_start: bool,
-        terminal: Terminal,
-    ) {
+    async fn print_result(&self, client: &RestClient, applied: &BatchResponse, is_start: bool) {
+        let terminal = self.terminal;
         if !is_start {
             let wait = Wait::for_current_version(DurationArg(FEEDBACK_TIME));
             for problem in wait
@@ -283,60 +264,12 @@ impl Source {
             if is_served || Instant::now() > deadline {
                 break waited;
             }
-            tokio::time::sleep(SETTLE_TIME).await;
+            tokio::time::sleep(STORE_SETTLE_TIME).await;
         };
         if waited.finish(true).is_ok()
-            && let Self::Site(site) = self
+            && let Source::Site(site) = self.source
         {
             let _ = print(&site.summary());
         }
     }
-}
-
-/// Tells the global node why the resources are not applied, or that they are, for its status.
-pub(super) fn record_failure(dir: &DataDir, failure: Option<&Failure>, terminal: Terminal) {
-    let mut text = failure.map(ToString::to_string).unwrap_or_default();
-    if let Some(Failure::Client(ClientError::Rejected(problem))) = failure {
-        for line in problem.lines() {
-            text.push('\n');
-            text.push_str(&line);
-        }
-    }
-    let file = format!("global/{APPLY_ERROR_FILE}");
-    if fs::read_to_string(dir.file(&file)).unwrap_or_default() != text
-        && let Err(cause) = dir.write(&file, &text)
-    {
-        error::warn(&cause.to_string(), terminal);
-    }
-}
-
-/// Adds `path` and the directories below it, following symbolic links as `-f` does.
-fn add_directories(path: &Path, dirs: &mut BTreeSet<PathBuf>) {
-    let Ok(real) = path.canonicalize() else {
-        return;
-    };
-    if !real.is_dir() {
-        dirs.extend(real.parent().map(Path::to_owned));
-        return;
-    }
-    dirs.insert(real.clone());
-    for entry in fs::read_dir(&real).into_iter().flatten().flatten() {
-        let is_new = entry
-            .path()
-            .canonicalize()
-            .is_ok_and(|canonical| !dirs.contains(&canonical));
-        if is_new && !is_hidden(&entry) {
-            add_directories(&entry.path(), dirs);
-        }
-    }
-}
-
-fn is_hidden(entry: &fs::DirEntry) -> bool {
-    entry.file_name().as_encoded_bytes().starts_with(b".")
-}
-
-fn watch_failure(error: &io::Error) -> Failure {
-    Failure::Other(format!(
-        "failed to watch the files: {error}; raise the limits in /proc/sys/fs/inotify"
-    ))
 }

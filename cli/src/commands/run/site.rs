@@ -20,7 +20,7 @@ pub(super) const NAMESPACE: &str = "default";
 const SECRET: &str = "edge-tls";
 
 /// The flags that describe one site.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub(super) struct SiteArgs {
     /// Hostname to serve over HTTPS, with a port if it is not 443. With http://, there is no TLS. With
     /// :PORT or an IP address, it serves HTTP for any hostname
@@ -48,9 +48,9 @@ pub(super) struct SiteArgs {
     #[arg(long, value_name = "PORT", requires = "from")]
     http_port: Option<u16>,
 
-    /// While the application is down on one host, send its requests to the other zones
+    /// While the application is down on one host, send its requests to the other hosts
     #[arg(long, requires = "from")]
-    pub(super) failover: bool,
+    failover: bool,
 
     /// File that gets a line of JSON for each request, on each host. Its name ends in access.log, or it
     /// is /dev/stdout

@@ -8,15 +8,12 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use torii_api_types::rollout::{EMERGENCY_HEADER, RolloutParameters};
-use torii_client::{ApplyOptions, BatchResponse, ClientError, RestClient};
+use torii_client::{ApplyOptions, BatchResponse, ClientError, DocumentOutcome, RestClient};
+use torii_host::Host;
 use torii_resource::duration::DurationArg;
 use torii_resource::kinds::Mesh;
-use torii_resource::labels::{self, ORIGIN_GLOBAL};
-use torii_resource::meta::label;
-use torii_resource::{Access, Kind as _, KindEntry, Mode, Outcome, ResourceKey, registry};
+use torii_resource::{Access, Kind as _, KindEntry, Mode, Outcome, ResourceKey};
 
-use super::files::OWNER;
-use super::processes::Processes;
 use crate::commands::batch_arg::BatchArgs;
 use crate::commands::manifests::Manifests;
 use crate::commands::rollout::follow::{follow, require_completed};
@@ -27,36 +24,91 @@ use crate::output::{Terminal, error, print};
 /// The longest that a write to the zone waits for the preceding global one to be served.
 const PROPAGATION_TIMEOUT: DurationArg = DurationArg(Duration::from_secs(5));
 
+/// Time after which a control plane that has ended a watch is asked again.
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
+
+/// The result of sending the resources.
+pub(super) struct Written {
+    pub(super) global: Part,
+    pub(super) zone: Part,
+}
+
+/// The result at one control plane.
+#[derive(Clone)]
+pub(super) struct Part {
+    pub(super) client: RestClient,
+    /// It has an outcome for every document.
+    pub(super) response: BatchResponse,
+}
+
+impl Part {
+    fn new(client: RestClient, mut response: BatchResponse, manifests: &Manifests) -> Self {
+        let written: BTreeSet<_> = response.outcomes.iter().map(key_of).collect();
+        for key in manifests.keys().filter(|key| !written.contains(key)) {
+            response.outcomes.push(DocumentOutcome {
+                kind: key.kind.to_string(),
+                mesh: key.mesh.clone(),
+                name: key.name.clone(),
+                outcome: Outcome::Unchanged,
+                before: None,
+                after: None,
+            });
+        }
+        Self { client, response }
+    }
+
+    /// Returns when one of the resources may have changed since.
+    pub(super) async fn changed(&self) {
+        let keys: BTreeSet<_> = self.response.outcomes.iter().map(key_of).collect();
+        let kinds: BTreeSet<_> = keys.iter().map(|key| key.kind.as_str()).collect();
+        if kinds.is_empty() {
+            return std::future::pending().await;
+        }
+        let kinds: Vec<_> = kinds.into_iter().collect();
+        let event = self
+            .client
+            .next_event(&kinds, self.response.revision, |event| {
+                let mut changes = event.changes.iter();
+                changes.any(|change| {
+                    keys.contains(&ResourceKey::new(
+                        &change.r#type,
+                        &change.mesh,
+                        &change.name,
+                    ))
+                })
+            });
+        if event.await.is_err() {
+            tokio::time::sleep(RECONNECT_DELAY).await;
+        }
+    }
+}
+
+fn key_of(outcome: &DocumentOutcome) -> ResourceKey {
+    ResourceKey::new(&outcome.kind, &outcome.mesh, &outcome.name)
+}
+
 /// One attempt to make the stored resources match the given ones.
 pub(super) struct Writer<'a> {
     pub(super) batch: BatchArgs,
     pub(super) global: &'a RestClient,
     /// The Secrets that this process has issued from the local CA.
     pub(super) local_certificates: BTreeSet<ResourceKey>,
-    pub(super) processes: &'a Processes,
+    pub(super) host: &'a Host,
     pub(super) terminal: Terminal,
 }
 
 impl Writer<'_> {
-    /// Writes the resources, prints what has changed, and returns the global control plane's response.
-    pub(super) async fn write(&self, manifests: Manifests) -> Result<BatchResponse, Failure> {
+    /// Writes what has changed in the resources, and prints that.
+    pub(super) async fn write(&self, manifests: Manifests) -> Result<Written, Failure> {
         let (of_zone, of_global) =
             manifests.partition(|document| is_zone_scoped(document.resource.kind));
-        if of_global.documents().is_empty() {
-            return Err(Failure::Usage(
-                "the files have only resources of the zone: add a Gateway or a route".to_owned(),
-            ));
-        }
         if !of_zone.documents().is_empty() {
             self.write_zone(&of_zone, &of_global).await?;
         }
         let applied = self.write_global(&of_global).await?;
-        self.prune_zone(&of_zone, &applied).await?;
-        Ok(applied)
-    }
-
-    async fn zone(&self) -> Result<RestClient, Failure> {
-        self.processes.zone_admin().await?.client().await
+        let global = Part::new(self.global.clone(), applied, &of_global);
+        let zone = self.prune_zone(&of_zone, &global.response).await?;
+        Ok(Written { global, zone })
     }
 
     async fn write_zone(&self, of_zone: &Manifests, of_global: &Manifests) -> Result<(), Failure> {
@@ -68,7 +120,7 @@ impl Writer<'_> {
             Err(error) if requires_rollout(&error) => Vec::new(),
             result => result?.outcomes,
         };
-        let zone = self.zone().await?;
+        let zone = self.host.zone().await?;
         let needs_new_mesh = planned.iter().any(|change| {
             change.kind == Mesh::DESCRIPTOR.name
                 && change.outcome == Outcome::Created
@@ -109,7 +161,7 @@ impl Writer<'_> {
         Ok(applied)
     }
 
-    /// Writes at once if only the certificates of the local CA change, as they do at each start.
+    /// Writes at once if only the certificates of the local CA change, so that a rollout cannot let them expire.
     async fn renew_certificates(
         &self,
         manifests: &Manifests,
@@ -124,7 +176,7 @@ impl Writer<'_> {
             ..self.batch.options(true)
         };
         for change in send(&client, manifests, &check).await?.outcomes {
-            let key = ResourceKey::new(&change.kind, &change.mesh, &change.name);
+            let key = key_of(&change);
             if change.outcome != Outcome::Unchanged && !self.local_certificates.contains(&key) {
                 return Ok(None);
             }
@@ -151,33 +203,22 @@ impl Writer<'_> {
         Ok(applied)
     }
 
-    /// Deletes the zone's resources that are no longer given. A batch cannot, because it must not be empty.
-    async fn prune_zone(&self, given: &Manifests, applied: &BatchResponse) -> Result<(), Failure> {
-        let zone = self.zone().await?;
-        let kept: BTreeSet<_> = given.keys().collect();
-        let selector = format!("{}={OWNER}", labels::OWNER).parse().ok();
-        let mut removed = Vec::new();
-        for entry in registry::KINDS.iter().filter(|entry| is_zone_scoped(entry)) {
-            let kind = &entry.descriptor;
-            for stored in zone.list_matching(kind, None, selector.as_ref()).await? {
-                let text = |field: &str| stored[field].as_str().unwrap_or_default();
-                let key = ResourceKey::new(kind.name, text("mesh"), text("name"));
-                if stored["labels"][labels::OWNER] == OWNER
-                    && stored["labels"][label::ORIGIN] != ORIGIN_GLOBAL
-                    && !kept.contains(&key)
-                {
-                    removed.push((kind, key));
-                }
-            }
+    /// Deletes the zone's resources that are no longer given, once the global change is served.
+    async fn prune_zone(&self, given: &Manifests, global: &BatchResponse) -> Result<Part, Failure> {
+        let zone = self.host.zone().await?;
+        let mut options = ApplyOptions {
+            skip_zones: true,
+            ..self.batch.options(true)
+        };
+        // An empty body is no failed checkout if there are other documents.
+        options.overwrite |= given.documents().is_empty() && !global.outcomes.is_empty();
+        if !send(&zone, given, &options).await?.outcomes.is_empty() {
+            self.wait(global).await;
         }
-        if !removed.is_empty() {
-            self.wait(applied).await;
-        }
-        for (kind, key) in removed {
-            zone.delete(kind, &key.mesh, &key.name).await?;
-            let _ = print(&format!("{key} deleted"));
-        }
-        Ok(())
+        options.dry_run = false;
+        let applied = send(&zone, given, &options).await?;
+        print_changes(&applied);
+        Ok(Part::new(zone, applied, given))
     }
 
     /// The caller of [`Self::write`] reports whether the change is served.

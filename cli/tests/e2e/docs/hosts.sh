@@ -3,7 +3,6 @@
 # and PID namespaces.
 #
 # Usage: hosts.sh use_binaries TORII ENVOY
-#        hosts.sh use_package PACKAGE.deb
 #        hosts.sh create NAME=ADDRESS...
 #        hosts.sh ssh NAME|ADDRESS COMMAND
 #        hosts.sh power_off|power_on NAME
@@ -24,16 +23,12 @@ envoy_executable() {
     kill -KILL $!
 }
 
-prepare() {
-    mount -t tmpfs -o mode=0755 tmpfs /run
-    mkdir -p "$root/bin"
-    for program in sudo ssh scp systemctl hosts.sh; do cp "$0" "$root/bin/$program"; done
-}
-
 # Makes the files that the hosts start with from the repository, as the package would.
 use_binaries() {
     deploy=$(dirname "$0")/../../../../deploy
-    prepare
+    mount -t tmpfs -o mode=0755 tmpfs /run
+    mkdir -p "$root/bin"
+    for program in sudo ssh scp systemctl hosts.sh; do cp "$0" "$root/bin/$program"; done
     touch "$root/bin/torii" "$root/bin/envoy"
     mount --bind "$1" "$root/bin/torii"
     mount --bind "$(envoy_executable "$2")" "$root/bin/envoy"
@@ -43,18 +38,6 @@ use_binaries() {
     rm -rf /etc/torii
     install -D -m 0644 -t /etc/torii "$deploy"/package/*.yaml
     sh "$deploy/package/postinst" configure
-}
-
-# Installs the package into the files that the hosts start with.
-use_package() {
-    prepare
-    for directory in /etc /usr /var/lib/dpkg /var/log; do
-        mkdir -p "/run/upper$directory" "/run/work$directory"
-        mount -t overlay overlay -o "lowerdir=$directory,upperdir=/run/upper$directory,workdir=/run/work$directory" "$directory"
-    done
-    dpkg --install "$1"
-    ln -s /usr/bin/torii "$root/bin"
-    ln -s /lib/systemd/system "$root/systemd"
 }
 
 create() {
@@ -133,8 +116,7 @@ systemctl() {
     fi
     instance=${2#*@} log=$HOME/../logs/$2.log pid_file=$HOME/../$2.pid
     unit=$root/systemd/$(echo "$2" | sed 's/@.*/@/').service
-    # The hosts share /run.
-    setting() { sed -n "s/%i/$instance/; s/torii-run/&-$(basename "${HOME%/home}")/; s/^$1=//p" "$unit"; }
+    setting() { sed -n "s/%i/$instance/; s/^$1=//p" "$unit"; }
     case $1 in
     start) ;;
     reload) exec env MAINPID="$(cat "$pid_file")" sh -c "$(setting ExecReload)" ;;
@@ -150,14 +132,12 @@ systemctl() {
     install -d -o "$user" -g "$user" -m "$(setting StateDirectoryMode)" "/var/lib/$(setting StateDirectory)"
     [ -z "$(setting RuntimeDirectory)" ] || install -d -o "$user" -g "$user" -m 0700 "/run/$(setting RuntimeDirectory)"
     variables=$(setting Environment | tr -d '"'; setting EnvironmentFile | sed 's/^-//' | xargs -r sed '/^#/d')
-    flags=$(echo "$variables" | sed -n 's/^FLAGS=//p' | tail -n 1)
-    variables=$(echo "$variables" | sed '/^FLAGS=/d')
     capability=$(setting AmbientCapabilities | sed 's/^CAP_/+/' | tr '[:upper:]' '[:lower:]')
     umask "$(setting UMask)"
     cd /
     # shellcheck disable=SC2046,SC2086 # the settings must be split into arguments
     setpriv --reuid "$user" --regid "$user" --clear-groups ${capability:+--inh-caps=$capability --ambient-caps=$capability} \
-        env -i PATH="$root/bin" $variables $(setting ExecStart | sed "s|[$]FLAGS|$flags|") < /dev/null >> "$log" 2>&1 &
+        env -i PATH="$root/bin" $variables $(setting ExecStart) < /dev/null >> "$log" 2>&1 &
     echo $! > "$pid_file"
 }
 

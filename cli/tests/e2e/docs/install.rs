@@ -95,11 +95,7 @@ impl SimulatedHosts {
         }
         let runner = ExampleRunner::without_deployment(&envoy);
         let script = repository_root().join("cli/tests/e2e/docs/hosts.sh");
-        // `make test-package` sets this variable.
-        let files = match std::env::var("TORII_TEST_PACKAGE") {
-            Ok(package) => format!("use_package {package:?}"),
-            Err(_) => format!("use_binaries {:?} {envoy:?}", binary()),
-        };
+        let files = format!("use_binaries {:?} {envoy:?}", binary());
         let create = format!("{script:?} {files} && {script:?} create {HOSTS}");
         runner.run(&create).await;
         Some(Self(runner))

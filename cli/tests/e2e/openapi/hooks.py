@@ -98,9 +98,8 @@ def make_valid(case):
             body = {"mesh": "default", "name": "example"}
         case "issueZoneToken":
             body = {"zone": "example", "scope": ["ingress"]}
-        case "issueHostJoinToken":
-            grant = {"dataplane": {"mesh": "default", "name": "example"}} if labels() else {"zone": {"zone": "example", "scope": ["cp"]}}
-            body = {"grant": grant, "validFor": "1h"}
+        case "issueInvitation":
+            body = {"holdsStore": False, "validFor": "1h"}
         case "issueUserToken":
             body = {"name": "example", "validFor": "1h"}
         case "revokeTokens":
@@ -134,7 +133,7 @@ def make_valid(case):
         case "waitForChange":
             case.path_parameters = {"revision": 1}
             body = {}
-        case "putGatewayDeployments":
+        case "putGatewayDeployments" | "putHostProblems":
             body = []
         case "compactHistory":
             case.query = {"before": 2}

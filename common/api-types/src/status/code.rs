@@ -56,7 +56,7 @@ problem_codes! {
         RequestsClosed,
         /// Envoy rejected configuration that a resource has or uses.
         ConfigurationRejected,
-        /// The files of `torii run` were refused, so an earlier version of them is served.
+        /// The files of `torii run` differ from the store, or could not be compared with it.
         FilesNotApplied,
         /// A TCP listener has no route. This does not concern the routes of other listeners.
         ListenerWithoutRoutes,
@@ -166,6 +166,8 @@ RequestsUnverified,
     ControlPlane {
         /// A setting or an unfinished operation of a control plane needs attention.
         ControlPlaneWarning,
+        /// `torii run` cannot use its settings, or one of its parts does not run.
+        HostFailing,
         /// A global node cannot be reached.
         NodeUnreachable,
         /// A control plane has several nodes, and writes stop if one more host or availability zone fails.

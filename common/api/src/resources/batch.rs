@@ -3,6 +3,7 @@
 //! what that owner applied earlier and the batch lacks.
 
 pub(crate) mod change_plan;
+mod files;
 pub(crate) mod start_rollout;
 mod warnings;
 
@@ -60,11 +61,13 @@ pub(crate) async fn apply(request: AuthenticatedRequest) -> Result<Response, Req
 async fn parse(request: &AuthenticatedRequest) -> Result<ParsedBatch, RequestRejection> {
     http_errors::require_yaml_or_json(&request.headers)?;
     let owner = parse_owner(request)?;
-    let batch = decode::parse_on_blocking_pool(&request.body, |body| {
+    let mut batch = decode::parse_on_blocking_pool(&request.body, |body| {
         decode::decode_documents(body).map(|entries| ParsedBatch::from_documents(entries, owner))
     })
     .await?;
-    if batch.intents.is_empty() && batch.violations.is_empty() {
+    if let Some(host) = request.parameter("host") {
+        batch.keep_changed_files(request, host).await?;
+    } else if batch.intents.is_empty() && batch.violations.is_empty() {
         return Err(Problem::bad_request("request body contains no documents").into());
     }
     Ok(batch)
@@ -78,6 +81,9 @@ pub(crate) async fn execute(
     let is_dry_run = parse_flag(request, "dryRun")?;
     let skips_zones = parse_flag(request, "skipZones")?;
     let before = request.api.store.view();
+    if batch.has_unchanged_files() {
+        return Ok(respond(request, &batch, before.revision(), Vec::new()));
+    }
     batch.add_intent_warnings(request).await?;
     let keys = batch.intents.iter().map(WriteIntent::key);
     batch.warnings.extend(supersede_warnings(&before, keys));
@@ -102,6 +108,7 @@ pub(crate) async fn execute(
                 }
                 let documents = dry_run_documents(request, &batch, results);
                 Ok(respond(
+                    request,
                     &batch,
                     request.api.store.view().revision(),
                     documents,
@@ -166,6 +173,7 @@ fn parse_owner(request: &AuthenticatedRequest) -> Result<Option<BatchOwner>, Pro
             prune,
             take_over,
             skipped: Vec::new(),
+            files: None,
         })),
         None if prune || take_over => Err(invalid("is required with prune and takeOver")),
         None => Ok(None),
@@ -186,7 +194,7 @@ fn commit_response(
         .result_indexes()
         .zip(written)
         .map(|(index, write)| AppliedDocument::new(index, &write.key, write.outcome));
-    respond(batch, revision, documents.collect())
+    respond(request, batch, revision, documents.collect())
 }
 
 fn dry_run_documents(
@@ -210,11 +218,17 @@ fn dry_run_documents(
     documents.collect()
 }
 
-fn respond(batch: &ParsedBatch, revision: Revision, documents: Vec<AppliedDocument>) -> Response {
+fn respond(
+    request: &AuthenticatedRequest,
+    batch: &ParsedBatch,
+    revision: Revision,
+    documents: Vec<AppliedDocument>,
+) -> Response {
     let body = AppliedBatch {
         revision,
         documents,
         warnings: batch.warnings.clone(),
+        differing: batch.differing(request),
     };
     with_revision(json::response(StatusCode::OK, &body), revision)
 }
@@ -233,6 +247,7 @@ pub(crate) struct ParsedBatch {
     /// The security policies of other products, if the batch also has a route.
     skipped_restrictions: Vec<SideEffect>,
     warnings: Vec<String>,
+    unchanged: files::Unchanged,
 }
 
 impl ParsedBatch {
@@ -247,6 +262,7 @@ impl ParsedBatch {
             invalid_count: 0,
             skipped_restrictions: Vec::new(),
             warnings: Vec::new(),
+            unchanged: files::Unchanged::default(),
         }
     }
 
@@ -327,6 +343,7 @@ impl ParsedBatch {
             invalid_count,
             skipped_restrictions,
             warnings,
+            unchanged: files::Unchanged::default(),
         }
     }
 

@@ -67,6 +67,7 @@ pub(crate) async fn changes(
     });
     let revision = request.api.store.view().revision();
     let body = AppliedBatch {
+        differing: Vec::new(),
         revision,
         documents: documents.collect(),
         warnings: Vec::new(),

@@ -25,6 +25,7 @@ use torii_resource::{
 };
 use torii_store::{Change, KeyPrecondition, Op, View};
 
+use crate::resources::host_files::FileChanges;
 use crate::resources::ownership::{self, Verb};
 use crate::resources::plan::WriteIntent;
 use crate::resources::system_change;
@@ -43,6 +44,8 @@ pub(crate) struct BatchOwner {
     pub(crate) take_over: bool,
     /// The documents of the batch that are not resources.
     pub(crate) skipped: Vec<DocumentLocation>,
+    /// Set if the batch has only the changed documents of a host's files.
+    pub(crate) files: Option<FileChanges>,
 }
 
 impl BatchOwner {
@@ -137,7 +140,9 @@ impl BatchOwner {
             })
             .flat_map(move |kind| scope.view.list(kind.name))
             .filter(move |stored| {
+                let files = self.files.as_ref();
                 !requested.contains(&stored.key)
+                    && files.is_none_or(|files| files.removed.contains(&stored.key))
                     && owner_of(&stored.labels) == Some(self.name.as_str())
                     && ownership::check_owner(scope.mode, stored, Verb::Delete).is_ok()
                     && (scope.caller.can_read(stored) || scope.allows(AccessVerb::Delete, stored))
@@ -280,7 +285,8 @@ pub(crate) fn record_changes(
         }
         change
     });
-    changes.collect()
+    let files = batch_owner.and_then(|owner| owner.files.as_ref()?.record.clone());
+    changes.chain(files).collect()
 }
 
 /// Returns a warning if a write changes the owner of a resource, or changes a resource without its

@@ -19,6 +19,7 @@ use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Op, Proposal, UnchangedKinds, View};
 
 use crate::api::Api;
+use crate::resources::owner_label::BatchOwner;
 use crate::server::problem::Problem;
 pub(crate) use refusal::{Removals, SideEffect, require_confirmation};
 pub use state::Protection;
@@ -47,6 +48,7 @@ pub(crate) fn review(
     principal: &Principal,
     view: &View,
     proposal: &mut Proposal,
+    owner: Option<&BatchOwner>,
     delivery: Delivery,
 ) -> Result<Removals, Problem> {
     let permissions = LazyCell::new(|| api.access.at(view).permissions(principal.identity()));
@@ -109,6 +111,17 @@ pub(crate) fn review(
             effect.path.clone_from(&loss.path);
         }
         if loss.cause == LossCause::PolicyChange {
+            // Nobody has looked at what a missing file would change.
+            let files = owner.and_then(|owner| owner.files.as_ref());
+            if files.is_some_and(|files| files.removed.contains(&loss.policy)) {
+                return Err(Problem::conflict(format!(
+                    "{} is no longer in the files, so the change {}. Nothing was stored. Restore its document, or confirm this with `torii delete {} {}`",
+                    loss.policy,
+                    effect.text,
+                    loss.policy.kind.as_str().to_lowercase(),
+                    loss.policy.name
+                )));
+            }
             deliberate.insert(effect.text);
             continue;
         }
@@ -230,9 +243,10 @@ pub(crate) fn enforce(
     principal: &Principal,
     view: &View,
     proposal: &mut Proposal,
+    owner: Option<&BatchOwner>,
     delivery: Delivery,
 ) -> Result<Vec<String>, Problem> {
-    let removed = review(api, principal, view, proposal, delivery)?;
+    let removed = review(api, principal, view, proposal, owner, delivery)?;
     require_confirmation(principal, &removed.side_effects)?;
     if !removed.side_effects.is_empty() {
         proposal.by = format!(

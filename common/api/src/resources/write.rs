@@ -33,7 +33,7 @@ use crate::resources::system_change::split_into_proposals;
 use crate::rollouts::admission::Admission;
 use crate::rollouts::requirements::check_plain_write;
 use crate::server::problem::{Problem, title};
-pub(crate) use dry_run::{AdmittedBatch, DryRunResult, admit, dry_run_result};
+pub(crate) use dry_run::{AdmittedBatch, DryRunResult, admit, differing, dry_run_result};
 pub(crate) use prune::with_pruned;
 use prune::{delete_orphans, pruned_earlier};
 
@@ -130,7 +130,7 @@ fn plan_plain_write(
 ) -> Result<(Proposal, Vec<String>), BatchError> {
     let mut draft = plan_authorized(api, principal, view, intents, owner)?;
     check_plain_write(api, view, principal, &draft.changes[..intents.len()])?;
-    let losses = protection::enforce(api, principal, view, &mut draft, Delivery::AtOnce)?;
+    let losses = protection::enforce(api, principal, view, &mut draft, owner, Delivery::AtOnce)?;
     let now = Timestamp::now();
     Admission { api, view, now }.end_rollouts(principal, intents, owner, &mut draft.changes);
     Ok((draft, losses))

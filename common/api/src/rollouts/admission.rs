@@ -214,6 +214,7 @@ impl Admission<'_> {
             &author,
             self.view,
             &mut proposal,
+            None,
             Delivery::Staged,
         )?;
         Ok(proposal)
@@ -327,7 +328,7 @@ impl Admission<'_> {
     ) -> Result<AdmittedChange, BatchError> {
         let Self { api, view, now } = self;
         let mut whole = write::plan_authorized(api, principal, view, intents, owner)?;
-        protection::enforce(api, principal, view, &mut whole, Delivery::Staged)?;
+        protection::enforce(api, principal, view, &mut whole, owner, Delivery::Staged)?;
         let requested = whole.changes.iter().take(intents.len()).cloned();
         let results: Vec<_> = requested
             .map(|change| write::dry_run_result(view, change))
@@ -474,6 +475,7 @@ fn owner(rollout: &Rollout) -> Option<BatchOwner> {
         prune: false,
         take_over: rollout.author.take_over,
         skipped: Vec::new(),
+        files: None,
     })
 }
 

@@ -272,6 +272,7 @@ pub(super) async fn changes(
                 .with_contents(to_json(&document.stable), to_json(&document.candidate))
         });
     let body = AppliedBatch {
+        differing: Vec::new(),
         revision: view.revision(),
         documents: documents.collect(),
         warnings: Vec::new(),

@@ -89,8 +89,6 @@ fn system_routes() -> Routes {
         .route(Action::GenerateUserToken, || {
             routes!(tokens::issue_user_token)
         })
-        .route(Action::ManageTokens, || routes!(tokens::join::issue))
-        .route(Action::Join, || routes!(tokens::join::exchange))
         .route(Action::ReadAudit, || routes!(token_lifecycle::list))
         .route(Action::ManageTokens, || routes!(token_lifecycle::revoke))
         .route(Action::ManageTokens, || routes!(token_lifecycle::rotate))

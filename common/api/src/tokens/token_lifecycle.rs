@@ -40,7 +40,11 @@ pub(crate) const MAX_CONFLICT_RETRIES: usize = 5;
 pub(crate) async fn list(request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ReadAudit)?;
     let view = read::requested_view(&request).await?;
-    let tokens = token_records::unexpired_tokens(&view, &request.api.keys.load(), Timestamp::now());
+    let keys = request.api.keys.load();
+    let mut tokens = token_records::unexpired_tokens(&view, &keys, Timestamp::now());
+    for token in &mut tokens {
+        token.revoked |= token.is_key_deleted(&keys);
+    }
     Ok(json::response(StatusCode::OK, &TokenList { tokens }))
 }
 

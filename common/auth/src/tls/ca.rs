@@ -44,7 +44,7 @@ pub struct IssuedCertificate {
 
 impl IssuedCertificate {
     /// Parses PEM data that contains a certificate followed by its key.
-    pub(crate) fn from_pem(text: &str) -> Result<Self, TlsError> {
+    pub fn from_pem(text: &str) -> Result<Self, TlsError> {
         let blocks = pem::parse_many(text).map_err(|_| TlsError::NoPem("certificate"))?;
         let key = blocks
             .iter()

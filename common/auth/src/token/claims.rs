@@ -110,14 +110,22 @@ pub struct NodeClaims {
     pub ca: String,
 }
 
-/// The claims of a single-use join token, which a host exchanges for a zone or dataplane token.
+/// The claims of an invitation, which hosts exchange for their own tokens.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all(serialize = "PascalCase"))]
 pub struct JoinClaims {
-    /// Name of the zone or proxy.
-    pub join: String,
-    /// The request for the token that the host receives.
-    pub grant: Value,
+    /// What its hosts may be.
+    pub join: HostGrant,
+}
+
+/// What an invitation allows its hosts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum HostGrant {
+    /// To run a zone and its gateways.
+    Gateway,
+    /// Also to hold the global store, with all its keys.
+    Store,
 }
 
 impl sealed::Sealed for JoinClaims {}

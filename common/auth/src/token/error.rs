@@ -23,7 +23,7 @@ pub enum TokenKind {
     Dataplane,
     /// A host that joins the global control plane cluster.
     Node,
-    /// A host that becomes a zone or a proxy.
+    /// An invitation for hosts.
     Join,
 }
 
@@ -78,7 +78,7 @@ impl TokenKind {
             Self::Zone => "torii generate zone-token",
             Self::Dataplane => "torii generate dataplane-token",
             Self::Node => "torii global members add",
-            Self::Join => "torii generate join-token",
+            Self::Join => "torii host invite",
         }
     }
 }

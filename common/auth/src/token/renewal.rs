@@ -17,7 +17,7 @@ use super::{
 use crate::{KeyRing, ProxyToken, TokenFamily, Validity};
 
 /// How long after its expiry a token can be renewed, unless the operator sets `--token-grace-period`.
-pub const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(2 * 365 * 24 * 3600);
+pub const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(90 * 24 * 3600);
 /// Longest time between two looks at the clock and the token file. A timer does not notice that the
 /// clock was set or the host suspended.
 const MAX_WAIT: Duration = Duration::from_secs(60);

@@ -129,7 +129,7 @@ impl Members {
         }
         for _ in 0..MAX_STEPS {
             let is_promotion = matches!(
-                plan::next_add_step(&self.membership().nodes, member),
+                plan::next_add_step(self.kind(), &self.membership().nodes, member),
                 AddStep::ChangeVoters(_)
             );
             if is_promotion {
@@ -138,7 +138,7 @@ impl Members {
             }
             let _guard = self.change_lock.lock().await;
             self.check_version(&member.name, max_cluster_version)?;
-            let step = plan::next_add_step(&self.membership().nodes, member);
+            let step = plan::next_add_step(self.kind(), &self.membership().nodes, member);
             if matches!(step, AddStep::ChangeVoters(_)) && !is_promotion {
                 continue;
             }
@@ -155,7 +155,7 @@ impl Members {
                 AddStep::RemoveLearners(nodes) => self.store.remove_learners(nodes.clone()).await?,
             }
             self.wait_for_membership(|membership| {
-                plan::next_add_step(&membership.nodes, member) != step
+                plan::next_add_step(self.kind(), &membership.nodes, member) != step
             })
             .await;
         }

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use torii_store::{Member, Membership, Node, Outcome};
 
 use super::rpc::MembershipError;
+use crate::ClusterKind;
 
 /// The next step in adding a node to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum AddStep {
-    /// The node is a voter, and no other member has its name.
+    /// The node is a voter or waits for a third node, and no other member has its name.
     Done,
     /// Add the node as a learner, which receives the log but does not vote.
     AddLearner,
@@ -23,7 +24,10 @@ pub(super) enum AddStep {
 
 /// Returns the next step in adding `member`. It replaces any member with the same name, which is
 /// either a failed node or this node before it lost its data.
-pub(super) fn next_add_step(nodes: &[Node], member: &Member) -> AddStep {
+///
+/// The second node of a global control plane remains a learner, because the loss of either of two voters stops
+/// writes. The third promotes both. A zone's node serves only as a voter.
+pub(super) fn next_add_step(kind: ClusterKind, nodes: &[Node], member: &Member) -> AddStep {
     let former = |node: &&Node| node.name == member.name && node.id != member.id;
     let Some(existing) = nodes.iter().find(|node| node.id == member.id) else {
         return AddStep::AddLearner;
@@ -33,8 +37,19 @@ pub(super) fn next_add_step(nodes: &[Node], member: &Member) -> AddStep {
     }
     if !existing.voter {
         let others = nodes.iter().filter(|node| node.voter && !former(node));
-        let voters = others.map(|node| node.id).chain([member.id]);
-        return AddStep::ChangeVoters(voters.collect());
+        let mut voters: BTreeSet<u64> = others.map(|node| node.id).chain([member.id]).collect();
+        let is_second = kind.is_global() && nodes.iter().filter(|node| node.voter).count() == 1;
+        if is_second {
+            let is_unique =
+                |node: &Node| nodes.iter().filter(|other| other.name == node.name).count() == 1;
+            let third = nodes
+                .iter()
+                .find(|node| !node.voter && node.name != member.name && is_unique(node));
+            voters.extend(third.map(|node| node.id));
+        }
+        if !is_second || voters.len() != 2 {
+            return AddStep::ChangeVoters(voters);
+        }
     }
     let former: BTreeSet<u64> = nodes.iter().filter(former).map(|node| node.id).collect();
     if former.is_empty() {
@@ -69,7 +84,8 @@ pub(super) fn same_name_at_other_address<'a>(
 /// changed.
 pub(super) fn audit_outcome(before: &[Node], member: &Member, has_token: bool) -> Option<Outcome> {
     let existing = before.iter().find(|node| node.name == member.name);
-    match existing.filter(|node| node.voter && !has_token) {
+    // A second node may remain a learner. Any other learner has yet to finish its join.
+    match existing.filter(|node| (node.voter || before.len() == 2) && !has_token) {
         None => Some(Outcome::Created),
         Some(node) if node.id == member.id && node.address == member.address => None,
         Some(_) => Some(Outcome::Updated),
@@ -269,7 +285,7 @@ mod tests {
             let mut nodes = start;
             let mut steps_taken = 0;
             loop {
-                let step = next_add_step(&nodes, &member);
+                let step = next_add_step(ClusterKind::Global, &nodes, &member);
                 if step == AddStep::Done {
                     break;
                 }
@@ -287,9 +303,30 @@ mod tests {
             ..member(2, "b")
         };
         assert_eq!(
-            next_add_step(&three_voters().nodes, &moved),
+            next_add_step(ClusterKind::Global, &three_voters().nodes, &moved),
             AddStep::UpdateAddress
         );
+    }
+
+    #[test]
+    fn second_global_node_votes_only_with_third() {
+        let add = |kind, mut nodes: Vec<Node>, member: Member| loop {
+            match next_add_step(kind, &nodes, &member) {
+                AddStep::Done => return nodes,
+                step => nodes = apply_step(&nodes, &step, &member),
+            }
+        };
+        let votes =
+            |nodes: &[Node]| -> Vec<_> { nodes.iter().map(|node| (node.id, node.voter)).collect() };
+        let one = vec![node(1, "a", true)];
+        let zone = add(ClusterKind::Zone, one.clone(), member(2, "b"));
+        assert_eq!(votes(&zone), [(1, true), (2, true)]);
+        let two = add(ClusterKind::Global, one, member(2, "b"));
+        assert_eq!(votes(&two), [(1, true), (2, false)]);
+        let replaced = add(ClusterKind::Global, two, member(8, "b"));
+        assert_eq!(votes(&replaced), [(1, true), (8, false)]);
+        let three = add(ClusterKind::Global, replaced, member(3, "c"));
+        assert_eq!(votes(&three), [(1, true), (8, true), (3, true)]);
     }
 
     #[test]

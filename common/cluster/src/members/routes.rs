@@ -137,28 +137,40 @@ async fn remove(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ManageMembers)?;
-    let rpc = MemberRequest::Remove {
-        name: name.clone(),
-        by: Some(request.identity.to_string()),
-    };
-    members.send_to_leader(rpc).await?;
-    if members.kind() == ClusterKind::Zone {
-        let warnings = vec![format!(
-            "{name} had the zone's CA key, its token, its signing keys and all its Secrets. Erase its disk. If it may be compromised, revoke the zone's token and install the zone again"
-        )];
-        return Ok(Json(RemoveMemberResponse { warnings }).into_response());
-    }
-    let keys_warning = format!(
-        "{name} had the encryption keys for the store and its backups. Run `torii global keys --rotate` to generate a new key"
-    );
-    let ca_warning = format!(
-        "{name} also had the cluster CA key and can impersonate a node to zones and users whose connections it intercepts. Run `torii global ca --rotate` to generate a new CA"
-    );
-    let secrets_warning = format!(
-        "{name} also had the token signing keys, every mesh CA key and all other Secrets. If it may be compromised, run `torii tokens rotate` for user, zone and dataplane tokens, delete the old keys, and replace the mesh CAs and Secrets"
-    );
-    let warnings = vec![keys_warning, ca_warning, secrets_warning];
+    let warnings = members
+        .remove_member(&name, &request.identity.to_string())
+        .await?;
     Ok(Json(RemoveMemberResponse { warnings }).into_response())
+}
+
+impl Members {
+    /// Removes a node for the user `by`. Returns warnings about the keys that the node had.
+    ///
+    /// # Errors
+    /// Fails if the node is not a member, or the cluster would lose its quorum.
+    pub async fn remove_member(&self, name: &str, by: &str) -> Result<Vec<String>, Problem> {
+        let rpc = MemberRequest::Remove {
+            name: name.to_owned(),
+            by: Some(by.to_owned()),
+        };
+        self.send_to_leader(rpc).await?;
+        if self.kind() == ClusterKind::Zone {
+            let warnings = vec![format!(
+                "{name} had the zone's CA key, its token, its signing keys and all its Secrets. Erase its disk. If it may be compromised, revoke the zone's token and install the zone again"
+            )];
+            return Ok(warnings);
+        }
+        let keys_warning = format!(
+            "{name} had the encryption keys for the store and its backups. Run `torii global keys --rotate` to generate a new key"
+        );
+        let ca_warning = format!(
+            "{name} also had the cluster CA key and can impersonate a node to zones and users whose connections it intercepts. Run `torii global ca --rotate` to generate a new CA"
+        );
+        let secrets_warning = format!(
+            "{name} also had the token signing keys, every mesh CA key and all other Secrets. If it may be compromised, run `torii tokens rotate` for user, zone and dataplane tokens, delete the old keys, and replace the mesh CAs and Secrets"
+        );
+        Ok(vec![keys_warning, ca_warning, secrets_warning])
+    }
 }
 
 /// Makes a node the leader.

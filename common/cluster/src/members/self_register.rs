@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use torii_runtime::{Backoff, Blocker};
 use torii_store::{ClusterVersion, Member, Membership};
 
+use super::plan::{self, AddStep};
 use super::rpc::{CHANGE_TIMEOUT, MemberRequest, MembershipError};
 use super::{Members, to_member};
 use crate::ClusterKind;
@@ -61,7 +62,8 @@ pub async fn maintain_membership(
         let membership = members.borrow_and_update().clone();
         let local = handle.desired_member(&membership);
         let entry = membership.nodes.iter().find(|node| node.id == local.id);
-        let registered = entry.is_some_and(|node| node.voter && node.address == local.address);
+        let registered = entry.is_some_and(|node| node.voter && node.address == local.address)
+            || plan::next_add_step(handle.kind(), &membership.nodes, &local) == AddStep::Done;
         if registered && confirmed && membership.leader.is_some() {
             readiness.clear();
             backoff.reset();

@@ -324,7 +324,7 @@ impl GatewayResolver {
         let ports = self.objects.failover.ports_in(name, &failover.targets);
         let missing: Vec<&str> = match &failover.targets {
             ZoneList::Any => {
-                let message = "spec.failover.zones: no other zone offers the Gateway yet, so nothing fails over: add one with `torii generate join-token zone NAME`, or check that the other zones run this version of Torii and serve the Gateway";
+                let message = "spec.failover.zones: no other zone offers the Gateway yet, so nothing fails over: add one with `torii host invite`, or check that the other zones run this version of Torii and serve the Gateway";
                 return ports
                     .is_empty()
                     .then(|| ApiFailure::new(UNKNOWN_ZONE, message.to_owned()));

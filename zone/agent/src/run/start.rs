@@ -86,7 +86,8 @@ impl Start<'_> {
 
     fn read_saved(&self, cipher: &TokenCipher) -> Option<(SavedConfig, Vec<SavedResource>)> {
         let (mut saved, mut resources) = read_config(self.state_dir, cipher)?;
-        if !self.state_dir.is_writable() {
+        // The zone of `torii run` has the same disk, so it has stored no later change either.
+        if !self.prefers_saved && !self.state_dir.is_writable() {
             let reason = "--state-dir is read-only, so the file may be out of date";
             tracing::warn!(reason, "ignoring the saved configuration");
             return None;

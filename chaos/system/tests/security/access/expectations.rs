@@ -62,6 +62,7 @@ const fn user_access(action: Action) -> Option<bool> {
         | Action::ReadTrafficSamples
         | Action::ReportDeployments
         | Action::ReportEndpoints
+        | Action::ReportHost
         | Action::AcceptGlobal
         | Action::AcceptZone
         | Action::ManageMembers

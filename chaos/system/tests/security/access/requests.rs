@@ -50,6 +50,12 @@ impl AccessRequest {
             Operation::Rest(Method::GET, path) if path == "/" && caller == Caller::Anonymous => {
                 Outcome::Served
             }
+            // The token of a node is no invitation.
+            Operation::Rest(_, path)
+                if path.starts_with("/torii/hosts/") && caller == Caller::Joining =>
+            {
+                Outcome::Denied
+            }
             _ => expected_outcome(self.port, self.action, caller),
         }
     }

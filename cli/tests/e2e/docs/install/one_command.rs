@@ -1,11 +1,9 @@
-//! `torii run`: its guide, and what it does with bad input.
+//! What `torii run` does with bad input. `make test-hosts` follows its guide.
 
 use std::fs;
 
 use super::SimulatedHosts;
 
-const GUIDE: &str = "docs/install/one-command.md";
-const FIRST_STEP: &str = "## 1. Serve an application";
 /// Prints the status and body of a request to the gateway on `$1`, for the path `$2`.
 const GET: &str = "get() { curl -sk -m 20 -w ' %{http_code}\\n' --resolve shop.example.com:443:$1 https://shop.example.com$2 | tr -d '\\n'; }";
 
@@ -26,78 +24,6 @@ async fn prepare(test: &str) -> Option<SimulatedHosts> {
 async fn wait_for_response(hosts: &SimulatedHosts, address: &str, path: &str, expected: &str) {
     let wait = format!("{GET}; until get {address} {path} | grep '{expected}'; do sleep 0.2; done");
     hosts.run("workstation", &wait).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Envoy, root, nftables, curl"]
-async fn installation_grows_under_traffic_and_outlives_its_first_host() {
-    let Some(hosts) = prepare("installation_grows_under_traffic_and_outlives_its_first_host").await
-    else {
-        return;
-    };
-    let output = hosts
-        .run_guide(GUIDE, |heading| heading == FIRST_STEP)
-        .await;
-    assert!(output.contains("hello"), "{output}");
-    assert!(
-        output.contains("308 https://shop.example.com/cart"),
-        "{output}"
-    );
-    let restarts = ["## 2. Describe it in files", "## 3. Let other hosts join"];
-    hosts
-        .run_guide(GUIDE, |heading| restarts.contains(&heading))
-        .await;
-
-    let traffic = |address| {
-        format!("{GET}; while sleep 0.1; do get {address} /; echo; done > {address}.txt 2>&1 &")
-    };
-    wait_for_response(&hosts, "10.0.0.11", "/", "hello 200").await;
-    hosts.run("workstation", &traffic("10.0.0.11")).await;
-    hosts
-        .run_guide(GUIDE, |heading| heading == "### A zone")
-        .await;
-    wait_for_response(&hosts, "10.2.0.10", "/", "hello 200").await;
-    hosts.run("workstation", &traffic("10.2.0.10")).await;
-    let others = ["### A proxy", "### Global nodes"];
-    hosts
-        .run_guide(GUIDE, |heading| others.contains(&heading))
-        .await;
-    wait_for_response(&hosts, "10.1.0.20", "/", "hello 200").await;
-    let assert_no_failure = async |address: &str| {
-        let counts = format!("grep ' [0-9]*$' {address}.txt | sort -u");
-        assert_eq!(hosts.run("workstation", &counts).await, "hello 200\n");
-    };
-    assert_no_failure("10.0.0.11").await;
-
-    // The zone was told only of the first node, and learns of the others within a second.
-    let knows_all =
-        "until [ $(grep -c . /var/lib/torii/run/zone/global-nodes) = 3 ]; do sleep 0.1; done";
-    hosts.run("west-cp", knows_all).await;
-    let copy = "scp /var/lib/torii/.config/torii/context.yaml workstation:context.yaml";
-    hosts.run("global-a", copy).await;
-    hosts
-        .0
-        .run("/run/hosts/bin/hosts.sh power_off global-a")
-        .await;
-    let apply = "\
-echo '{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: new}, spec: {
-  parentRefs: [{name: edge}], rules: [{matches: [{path: {value: /new}}],
-  filters: [{type: RequestRedirect, requestRedirect: {hostname: new.example.com}}]}]}}' > new.yaml
-until torii apply -f new.yaml --config-file context.yaml --address https://10.0.0.12:5682; do sleep 1; done";
-    hosts.run("workstation", apply).await;
-    wait_for_response(&hosts, "10.2.0.10", "/new", " 302").await;
-    assert_no_failure("10.2.0.10").await;
-
-    // It also starts without any global node, and without its join token.
-    let power_off =
-        "for host in global-b global-c west-cp; do /run/hosts/bin/hosts.sh power_off $host; done";
-    hosts.0.run(power_off).await;
-    hosts.run("west-cp", "rm /etc/torii/join.token").await;
-    hosts
-        .0
-        .run("/run/hosts/bin/hosts.sh power_on west-cp")
-        .await;
-    wait_for_response(&hosts, "10.2.0.10", "/new", " 302").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -130,7 +56,7 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
         (format!("{site} --address 10.0.0.99"), "Correct --address"),
         (format!("sudo -H -u torii {site}"), "needs privileges"),
         (
-            "torii run --join-token torii-join-abc".to_owned(),
+            "torii run --invitation torii-invitation-abc".to_owned(),
             "incomplete",
         ),
     ] {
@@ -177,7 +103,7 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
         sed -i 's/port: 3001/port: 3000/' files/edge.yaml
         until grep 'rollout .* is Progressing' ../logs/run.log; do sleep 0.1; done
         torii rollout abort
-        until torii status | grep 'has not applied its files.*rolled back'; do sleep 0.1; done
+        until torii status | grep 'are not applied.*rolled back'; do sleep 0.1; done
         sed -i 's/port: 3000/port: 3001/' files/edge.yaml; rm files/manual.yaml
         until grep 'RolloutStrategy manual deleted' ../logs/run.log; do sleep 0.1; done";
     hosts.run("global-a", rollout).await;
@@ -193,30 +119,30 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
         while curl -s 127.0.0.1:8080; do sleep 0.1; done";
     hosts.run("global-a", mesh_gateway).await;
 
-    let issue =
-        "torii generate join-token zone west > used; torii generate join-token zone west > unused
-        torii generate join-token zone west --valid-for 1s > expired
-        scp used unused expired shop.crt west-cp:; scp used unused west-orders:; scp used west-ingress:
-        while [ $(torii tokens list | grep -c ' join ') = 3 ]; do sleep 0.2; done";
+    let issue = "invite() { torii host invite --no-store \"$@\"; }
+        invite > valid; invite --valid-for 1s > expired; scp valid expired shop.crt west-cp:; scp valid west-ingress:
+        while [ $(torii tokens list | grep -c ' join ') = 2 ]; do sleep 0.2; done";
     hosts.run("global-a", issue).await;
-    let join = "torii run --join-token-file";
-    refuses("west-cp", &format!("{join} expired"), "expired").await;
-    let other_ca = r#"sed s/^torii-join-// unused | basenc -d --base64url 2> /dev/null |
+    let join =
+        |name: &str, file: &str| format!("torii run --name {name} --invitation $(cat {file})");
+    refuses("west-cp", &join("west", "expired"), "expired").await;
+    let other_ca = r#"sed s/^torii-invitation-// valid | basenc -d --base64url 2> /dev/null |
         sed "s|\"ca\":\"[^\"]*\"|\"ca\":\"$(tr -d '\r' < shop.crt | sed 's/$/\\\\n/' | tr -d '\n')\"|" |
-        basenc -w0 --base64url | sed 's/^/torii-join-/; s/=*$//' > other"#;
+        basenc -w0 --base64url | sed 's/^/torii-invitation-/; s/=*$//' > other"#;
     hosts.run("west-cp", other_ca).await;
-    refuses("west-cp", &format!("{join} other"), "certificate").await;
-    let joins = |token| {
-        format!(
-            "{join} {token} > ../logs/run.log 2>&1 & until [ -e ~/.local/share/torii/run/ca.crt ]; do sleep 0.1; done"
-        )
-    };
-    hosts.run("west-cp", &joins("used")).await;
-    refuses("west-orders", &format!("{join} used"), "already used").await;
-    // The server has not seen the token that named another CA.
-    hosts.run("west-orders", &joins("unused")).await;
+    refuses("west-cp", &join("west", "other"), "certificate").await;
+    let joins = format!(
+        "{} --data-dir data > ../logs/run.log 2>&1 & until grep 'is ready' ../logs/run.log; do sleep 0.2; done",
+        join("west", "valid")
+    );
+    hosts.run("west-cp", &joins).await;
+    let is_listed = "until torii host list | grep 'west.* connected'; do sleep 0.2; done";
+    hosts.run("global-a", is_listed).await;
+    refuses("west-ingress", &join("west", "valid"), "is running at").await;
 
-    let foreign =
-        format!("mkdir own; echo mine > own/token; {join} used --data-dir own || cat own/token");
+    let foreign = format!(
+        "mkdir own; echo mine > own/token; {} --data-dir own || cat own/token",
+        join("own", "valid")
+    );
     assert_eq!(hosts.run("west-ingress", &foreign).await, "mine\n");
 }

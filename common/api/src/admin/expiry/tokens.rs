@@ -22,7 +22,7 @@ pub fn token_file(
         resource: Some(resource),
         validity: extended(original, grace_period),
         remedy: format!(
-            "{owner} cannot enroll after that if it is rebuilt, because the token in its file is valid only until {:.0}. Raise --token-grace-period, or restart it with a new token in the file. Under `torii run`, restart that, with a new join token if the host has joined",
+            "{owner} cannot enroll after that if it is rebuilt, because the token in its file is valid only until {:.0}. Raise --token-grace-period, or restart it with a new token in the file",
             original.until
         ),
         owner,

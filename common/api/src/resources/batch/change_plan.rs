@@ -116,6 +116,7 @@ pub(crate) async fn plan(request: AuthenticatedRequest) -> Result<Response, Requ
     batch.add_outcomes(&request, &before, outcomes);
     batch.add_gateway_warnings(&request, &before, true).await;
     let resources = AppliedBatch {
+        differing: Vec::new(),
         revision: before.revision(),
         documents: dry_run_documents(&request, &batch, results),
         warnings: batch.warnings,

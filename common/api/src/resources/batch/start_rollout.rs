@@ -90,6 +90,7 @@ pub(crate) async fn start(
         .zip(&results)
         .map(|(index, result)| AppliedDocument::new(index, &result.key, result.outcome));
     let resources = AppliedBatch {
+        differing: Vec::new(),
         revision,
         documents: documents.collect(),
         warnings: batch.warnings,

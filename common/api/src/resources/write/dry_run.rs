@@ -11,7 +11,7 @@ use crate::api::{Api, NoopAdmissionHooks};
 use crate::authn::authz;
 use crate::resources::edge_policies::Author;
 use crate::resources::owner_label::BatchOwner;
-use crate::resources::plan::{WriteIntent, plan};
+use crate::resources::plan::{WriteIntent, WriteOp, plan};
 use crate::resources::protection::{Delivery, Removals};
 use crate::resources::{protection, quota};
 
@@ -69,12 +69,51 @@ pub(crate) async fn admit(
         quota::check(&api.quotas, context, &proposal.changes[..intents.len()])?;
     }
     Ok(AdmittedBatch {
-        removed: protection::review(api, principal, &view, &mut proposal, Delivery::AtOnce)?,
+        removed: protection::review(
+            api,
+            principal,
+            &view,
+            &mut proposal,
+            owner,
+            Delivery::AtOnce,
+        )?,
         requested: intents.len(),
         view,
         proposal,
         can_write,
     })
+}
+
+/// Returns the resources that a write of `documents` would change, or that it could not write.
+pub(crate) fn differing(
+    api: &Api,
+    principal: &Principal,
+    view: &View,
+    documents: &[WriteIntent],
+) -> Vec<ResourceKey> {
+    // Only a document that gets defaults needs a plan.
+    let mut suspects = Vec::new();
+    for document in documents {
+        let stored = view.get(document.key());
+        if let WriteOp::Put(parsed) = &document.op
+            && stored
+                .is_none_or(|stored| stored.spec != parsed.spec || stored.labels != parsed.labels)
+        {
+            suspects.push(document.clone());
+        }
+    }
+    let proposal = match plan(plan_input(api, principal, view, None), &suspects) {
+        Ok(proposal) => proposal,
+        Err(errors) => return errors.into_iter().map(|error| error.key).collect(),
+    };
+    let mut keys = Vec::new();
+    for change in proposal.changes.into_iter().take(suspects.len()) {
+        let result = dry_run_result(view, change);
+        if result.outcome != Outcome::Unchanged {
+            keys.push(result.key);
+        }
+    }
+    keys
 }
 
 pub(crate) fn dry_run_result(view: &View, change: Change) -> DryRunResult {

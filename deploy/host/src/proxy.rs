@@ -1,49 +1,36 @@
-//! Runs one proxy for each gateway of the host's zone.
+//! Decides which gateways get a proxy on this host. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::net::IpAddr;
-use std::sync::Arc;
 
-use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::task::JoinHandle;
-use torii_agent::START_FROM_SAVED_ENV_VAR;
 use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_auth::DataplaneRole;
-use torii_client::RestClient;
-use torii_local::Server;
 use torii_resource::Kind as _;
 use torii_resource::format;
 use torii_resource::gateway_api::{GATEWAY_TAG, Gateway, NamespacedName, service_name};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::MeshGateway;
 use torii_resource::tags::{ANY, MESH, SERVICE};
-use torii_runtime::{Backoff, clock};
 
-use super::TOKEN_LIFETIME;
-use super::admin::LocalAdmin;
-use super::host::TOKEN_FILE;
-use super::processes::{Processes, RESTART_DELAY, keep_running};
-use crate::error::Failure;
-use crate::output::{Terminal, error};
+use crate::data_dir::PROXIES_DIR;
 
-const PROXIES_DIR: &str = "proxies";
-/// Holds the [`GatewayProxy`], so that it can start before its zone.
-const PROXY_FILE: &str = "proxy.json";
+/// Lifetime of the token of a proxy. A short one would protect nothing, because its signing key is on the same disk.
+const TOKEN_LIFETIME: &str = "87600h";
+/// The file with a proxy's Dataplane.
+pub(crate) const DATAPLANE_FILE: &str = "dataplane.json";
 
 /// The identity of a gateway's proxy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::commands) struct GatewayProxy {
-    pub(super) name: String,
-    mesh: String,
+pub(crate) struct GatewayProxy {
+    pub(crate) name: String,
+    pub(crate) mesh: String,
     tags: BTreeMap<String, String>,
 }
 
 impl GatewayProxy {
     /// Returns the request for a token that only this proxy can use.
-    pub(in crate::commands) fn token_request(&self) -> DataplaneTokenRequest {
+    pub(crate) fn token_request(&self) -> DataplaneTokenRequest {
         let tags = self
             .tags
             .iter()
@@ -58,15 +45,15 @@ impl GatewayProxy {
         }
     }
 
-    pub(super) fn dataplane(&self, address: IpAddr, advertised: IpAddr) -> Value {
+    /// Returns its Dataplane. The addresses are variables, so that a host can get a new one without a write.
+    pub(crate) fn dataplane(&self) -> Value {
         let gateway = json!({"type": "BUILTIN", "tags": self.tags});
-        let networking =
-            json!({"address": address, "advertisedAddress": advertised, "gateway": gateway});
+        let networking = json!({"address": "{{address}}", "advertisedAddress": "{{advertised}}", "gateway": gateway});
         json!({"type": "Dataplane", "mesh": self.mesh, "name": self.name, "networking": networking})
     }
 
     /// Returns the path of one of the proxy's files, relative to the data directory.
-    pub(super) fn file(&self, name: &str) -> String {
+    pub(crate) fn file(&self, name: &str) -> String {
         let gateway = format!("{}_{}", self.mesh, self.name);
         let directory = torii_resource::http_path::encode_segment(&gateway);
         format!("{PROXIES_DIR}/{directory}/{name}")
@@ -75,11 +62,11 @@ impl GatewayProxy {
 
 /// A Gateway or MeshGateway that needs a proxy.
 #[derive(Debug)]
-pub(super) struct WantedProxy {
+pub struct WantedProxy {
     /// Kind and name, for messages.
-    pub(super) gateway: String,
+    pub gateway: String,
     /// The ports of its TCP listeners.
-    pub(super) ports: BTreeSet<u16>,
+    pub ports: BTreeSet<u16>,
     created: String,
     proxy: GatewayProxy,
 }
@@ -98,7 +85,7 @@ fn tcp_ports(listeners: &Value) -> BTreeSet<u16> {
 impl WantedProxy {
     /// Takes a gateway from a file or the REST API. Returns `None` for other kinds, and for a MeshGateway
     /// whose selectors name no service.
-    pub(super) fn of(document: &Value) -> Option<Self> {
+    pub fn of(document: &Value) -> Option<Self> {
         let manifest = format::gateway_api::to_manifest(document);
         let document = manifest.as_ref().unwrap_or(document);
         if document["kind"] == Gateway::DESCRIPTOR.name {
@@ -153,12 +140,12 @@ impl WantedProxy {
 }
 
 /// The gateway that has each port, as in [`WantedProxy::gateway`].
-type PortOwners = BTreeMap<u16, String>;
+pub(crate) type PortOwners = BTreeMap<u16, String>;
 
 /// Returns the proxies to run, and a warning for each gateway that gets none. Two Envoys can listen on one
 /// port, and would then receive each other's connections. The gateway in `held` keeps it, or else the
 /// older one gets it. Updates `held`.
-fn choose(
+pub(crate) fn choose(
     documents: &[Value],
     held: &mut PortOwners,
 ) -> (BTreeSet<GatewayProxy>, BTreeSet<String>) {
@@ -200,186 +187,6 @@ fn choose(
     }
     *held = owners;
     (proxies, warnings)
-}
-
-/// Returns a further proxy, called `name`, of a Gateway that the control plane has.
-pub(in crate::commands) async fn replica(
-    client: &RestClient,
-    gateway: &NamespacedName,
-    name: &str,
-) -> Result<GatewayProxy, Failure> {
-    let gateways = client.list(&Gateway::DESCRIPTOR, None).await?;
-    let title = format!("Gateway {gateway}");
-    let wanted = gateways
-        .iter()
-        .filter_map(WantedProxy::of)
-        .find(|proxy| proxy.gateway == title)
-        .ok_or_else(|| {
-            Failure::Other(format!(
-                "{title} not found: `torii get gateways` lists them"
-            ))
-        })?;
-    Ok(GatewayProxy {
-        name: name.to_owned(),
-        ..wanted.proxy
-    })
-}
-
-/// A proxy's process, and the task that starts it again whether or not the zone is up.
-#[derive(Debug)]
-struct RunningProxy {
-    server: Arc<Server>,
-    task: JoinHandle<()>,
-}
-
-impl RunningProxy {
-    /// Ends the restarts, and returns the process.
-    fn release(&self) -> &Server {
-        self.task.abort();
-        &self.server
-    }
-}
-
-/// The proxies that run on this host.
-#[derive(Debug)]
-pub(super) struct Proxies<'a> {
-    processes: &'a Processes,
-    running: BTreeMap<GatewayProxy, RunningProxy>,
-    ports: PortOwners,
-    warnings: BTreeSet<String>,
-    terminal: Terminal,
-}
-
-impl<'a> Proxies<'a> {
-    pub(super) fn new(processes: &'a Processes, terminal: Terminal) -> Self {
-        Self {
-            processes,
-            running: BTreeMap::new(),
-            ports: PortOwners::new(),
-            warnings: BTreeSet::new(),
-            terminal,
-        }
-    }
-
-    /// Starts the proxies of the previous start. They serve their saved configuration until the zone is up.
-    pub(super) fn start_saved(&mut self) -> Result<(), Failure> {
-        let entries = fs::read_dir(self.processes.dir.file(PROXIES_DIR));
-        let files = entries.into_iter().flatten().flatten();
-        let saved = files.filter_map(|entry| fs::read(entry.path().join(PROXY_FILE)).ok());
-        for proxy in saved
-            .filter_map(|json| serde_json::from_slice(&json).ok())
-            .collect::<Vec<_>>()
-        {
-            let server = self.processes.proxy(&proxy)?;
-            // A starting zone accepts connections long before it can configure a large gateway.
-            server.set_variable(START_FROM_SAVED_ENV_VAR, Some("true"));
-            self.start(proxy, server);
-        }
-        Ok(())
-    }
-
-    fn start(&mut self, proxy: GatewayProxy, server: Server) {
-        let server = Arc::new(server);
-        let supervised = Arc::clone(&server);
-        let terminal = self.terminal;
-        let task = tokio::spawn(async move {
-            let Err(failure) = keep_running(&supervised, false, terminal).await;
-            error::report(&failure, terminal);
-        });
-        self.running.insert(proxy, RunningProxy { server, task });
-    }
-
-    /// Starts and stops proxies as the zone's gateways change.
-    pub(super) async fn follow(&mut self, zone: &LocalAdmin) -> ! {
-        let mut backoff = Backoff::new(RESTART_DELAY.0, RESTART_DELAY.1);
-        loop {
-            let started = std::time::Instant::now();
-            let result = self.update(zone).await;
-            if started.elapsed() > RESTART_DELAY.1 {
-                backoff.reset();
-            }
-            if let Err(failure) = result {
-                error::warn(&format!("{failure}; trying again"), self.terminal);
-                backoff.wait().await;
-            }
-        }
-    }
-
-    /// Brings the proxies up to date, and waits until a gateway changes.
-    async fn update(&mut self, admin: &LocalAdmin) -> Result<(), Failure> {
-        let zone = &admin.client().await?;
-        let kinds = [&Gateway::DESCRIPTOR, &MeshGateway::DESCRIPTOR];
-        let (mut gateways, revision) = zone.list_with_revision(kinds[0]).await?;
-        gateways.extend(zone.list(kinds[1], None).await?);
-        // The zone is up, so a proxy that exits from now on can miss changes.
-        for running in self.running.values() {
-            running.server.set_variable(START_FROM_SAVED_ENV_VAR, None);
-        }
-        let previous = self.ports.clone();
-        let (wanted, mut warnings) = choose(&gateways, &mut self.ports);
-        for (port, gateway) in &self.ports {
-            if previous.get(port) != Some(gateway) {
-                error::note(&format!("opening port {port} for {gateway}"), self.terminal);
-            }
-        }
-        let dir = &self.processes.dir;
-        for (proxy, running) in self
-            .running
-            .extract_if(.., |proxy, _| !wanted.contains(proxy))
-            .collect::<Vec<_>>()
-        {
-            running.release().stop().await;
-            // What remains is only started and stopped once more.
-            let _ = fs::remove_dir_all(dir.file(&proxy.file("")));
-        }
-        let mut failure = None;
-        for proxy in wanted {
-            if let Err(error) = self.provide(zone, &proxy).await {
-                let name = &proxy.name;
-                failure = Some(Failure::Other(format!(
-                    "failed to start the proxy {name}: {error}"
-                )));
-            }
-        }
-        std::mem::swap(&mut self.warnings, &mut warnings);
-        for warning in self.warnings.difference(&warnings) {
-            error::warn(warning, self.terminal);
-        }
-        failure.map_or(Ok(()), Err)?;
-        let names = kinds.map(|kind| kind.name);
-        let event = zone.next_event(&names, revision, |event| !event.changes.is_empty());
-        Ok(event.await.map(drop)?)
-    }
-
-    /// Makes sure that a proxy runs and has a token. An old one may have expired while the host was off.
-    async fn provide(&mut self, zone: &RestClient, proxy: &GatewayProxy) -> Result<(), Failure> {
-        let dir = &self.processes.dir;
-        let file = proxy.file(TOKEN_FILE);
-        let saved = fs::read_to_string(dir.file(&file)).unwrap_or_default();
-        if torii_auth::Validity::from_token(&saved)
-            .is_none_or(|validity| !validity.contains(clock::now()))
-        {
-            dir.write(
-                &file,
-                &zone.issue_dataplane_token(&proxy.token_request()).await?,
-            )?;
-        }
-        if !self.running.contains_key(proxy) {
-            dir.write(&proxy.file(PROXY_FILE), &json!(proxy).to_string())?;
-            self.start(proxy.clone(), self.processes.proxy(proxy)?);
-        }
-        Ok(())
-    }
-
-    /// Drains and stops all proxies.
-    pub(super) async fn stop(&self) {
-        join_all(self.running.values().map(|proxy| proxy.release().stop())).await;
-    }
-
-    /// Kills the proxies that have not been stopped.
-    pub(super) async fn kill(&self) {
-        join_all(self.running.values().map(|proxy| proxy.release().kill9())).await;
-    }
 }
 
 #[cfg(test)]

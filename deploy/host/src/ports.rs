@@ -3,38 +3,36 @@
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
-use clap::{Args, Command};
 use torii_global::config::{self as global, GlobalFlags};
-use torii_runtime::settings::{self, SettingsError, loopback};
+use torii_runtime::settings::{self, loopback};
 use torii_zone::config::{DATAPLANE_PORT, ZoneFlags};
 
-use super::host::{Host, Role};
-use crate::error::Failure;
+use crate::HostError;
 
 /// Default REST port of the zone. The global control plane has the usual one, and may run on the same host.
 const ZONE_API_PORT: u16 = 5692;
 /// The same for `/ready` and `/metrics`.
 const ZONE_DIAGNOSTICS_PORT: u16 = 5690;
 
-/// The ports of the control planes, on this host or on the one that it has joined.
+/// The ports of the control planes, which are the same on all hosts.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ports {
-    pub(super) global_api: u16,
-    pub(super) global_diagnostics: DiagnosticsPort,
-    pub(super) kds: u16,
+pub(crate) struct Ports {
+    pub(crate) global_api: u16,
+    pub(crate) global_diagnostics: DiagnosticsPort,
+    pub(crate) kds: u16,
     /// Whether the global node serves the console on loopback without TLS.
-    pub(super) has_http: bool,
-    pub(super) zone_api: u16,
-    pub(super) zone_diagnostics: DiagnosticsPort,
-    pub(super) dataplane: u16,
+    pub(crate) has_http: bool,
+    pub(crate) zone_api: u16,
+    pub(crate) zone_diagnostics: DiagnosticsPort,
+    pub(crate) dataplane: u16,
 }
 
 /// Where a control plane serves `/ready` and `/metrics`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct DiagnosticsPort {
+pub(crate) struct DiagnosticsPort {
     /// `None` is loopback.
     address: Option<IpAddr>,
-    pub(super) number: u16,
+    pub(crate) number: u16,
 }
 
 impl DiagnosticsPort {
@@ -44,7 +42,7 @@ impl DiagnosticsPort {
     }
 
     /// Returns where that host reaches it.
-    pub(super) fn destination(self, host: IpAddr) -> SocketAddr {
+    pub(crate) fn destination(self, host: IpAddr) -> SocketAddr {
         let address = match self.listen_address(host) {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
@@ -52,31 +50,49 @@ impl DiagnosticsPort {
         };
         SocketAddr::new(address, self.number)
     }
+}
 
-    /// Checks that the port is free. `part` is `GLOBAL` or `ZONE`.
-    fn check(self, host: IpAddr, part: &str) -> Result<(), Failure> {
-        let chosen_by = match self.address {
-            Some(_) => format!("TORII_{part}_DIAGNOSTICS_ADDRESS"),
-            None => "--address".to_owned(),
-        };
-        let fix = format!("set TORII_{part}_DIAGNOSTICS_PORT");
-        let address = self.listen_address(host);
-        check(address, self.number, "the control plane", &chosen_by, &fix)
+/// A socket on which a control plane listens.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Listener {
+    address: SocketAddr,
+    /// The flag or variable that chooses the IP address.
+    chosen_by: &'static str,
+    /// How to choose another port.
+    fix: &'static str,
+}
+
+impl Listener {
+    pub(crate) fn check(&self) -> Result<(), HostError> {
+        let Self {
+            address,
+            chosen_by,
+            fix,
+        } = self;
+        check_port(
+            address.ip(),
+            address.port(),
+            "the control plane",
+            chosen_by,
+            fix,
+        )
+    }
+
+    /// Returns whether `other` may be what keeps this socket from being bound.
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        let addresses = [self.address.ip(), other.address.ip()];
+        self.address.port() == other.address.port()
+            && (addresses[0] == addresses[1] || addresses.iter().any(IpAddr::is_unspecified))
     }
 }
 
 impl Ports {
-    /// Reads the variables and the configuration files of the parts, as they do.
-    pub(super) fn from_env() -> Result<Self, Failure> {
-        Self::new(&flags_from_env("GLOBAL")?, &flags_from_env("ZONE")?)
-            .map_err(|error| Failure::Usage(error.to_string()))
-    }
-
-    fn new(node: &GlobalFlags, zone: &ZoneFlags) -> Result<Self, SettingsError> {
-        let node_file: GlobalFlags = settings::read(node.config.as_deref())?;
-        let zone_file: ZoneFlags = settings::read(zone.config.as_deref())?;
+    /// Reads the configuration files of the parts, as they do. One that is invalid counts as empty.
+    pub(crate) fn new(node: &GlobalFlags, zone: &ZoneFlags) -> Self {
+        let node_file: GlobalFlags = settings::read(node.config.as_deref()).unwrap_or_default();
+        let zone_file: ZoneFlags = settings::read(zone.config.as_deref()).unwrap_or_default();
         let port = |variable: Option<u16>, file, default| variable.or(file).unwrap_or(default);
-        Ok(Self {
+        Self {
             global_api: port(node.api_port, node_file.api_port, global::API_PORT),
             global_diagnostics: DiagnosticsPort {
                 address: node.diagnostics_address.or(node_file.diagnostics_address),
@@ -102,69 +118,60 @@ impl Ports {
                 zone_file.dataplane_port,
                 DATAPLANE_PORT,
             ),
-        })
+        }
     }
 
-    /// Checks the ports of the host's global node and zone. A single node runs without its Raft port.
-    pub(super) fn check(self, host: &Host) -> Result<(), Failure> {
-        let local = loopback(host.address);
-        let mut needed = Vec::new();
-        if matches!(host.role, Role::First(_)) {
-            needed.extend([
-                (host.address, self.global_api, "set TORII_GLOBAL_API_PORT"),
-                (host.address, self.kds, "set TORII_GLOBAL_KDS_PORT"),
-            ]);
-            if self.has_http {
-                needed.push((local, global::HTTP_PORT, "set TORII_GLOBAL_HTTP=false"));
-            }
-        }
-        if host.role.zone().is_some() {
-            needed.extend([
-                (
-                    host.address,
-                    self.dataplane,
-                    "set TORII_ZONE_DATAPLANE_PORT",
+    /// Returns the sockets of the control planes of the host at `host`. A single node runs without its Raft port.
+    pub(crate) fn listeners(self, host: IpAddr, holds_store: bool) -> Vec<Listener> {
+        let listener = |address, port, fix| Listener {
+            address: SocketAddr::new(address, port),
+            chosen_by: "--address",
+            fix,
+        };
+        let diagnostics = |port: DiagnosticsPort, chosen_by, fix| Listener {
+            chosen_by,
+            ..listener(port.listen_address(host), port.number, fix)
+        };
+        let mut all = vec![
+            listener(host, self.dataplane, "set TORII_ZONE_DATAPLANE_PORT"),
+            listener(host, self.zone_api, "set TORII_ZONE_API_PORT"),
+            diagnostics(
+                self.zone_diagnostics,
+                "TORII_ZONE_DIAGNOSTICS_ADDRESS",
+                "set TORII_ZONE_DIAGNOSTICS_PORT",
+            ),
+        ];
+        if holds_store {
+            all.extend([
+                listener(host, self.global_api, "set TORII_GLOBAL_API_PORT"),
+                listener(host, self.kds, "set TORII_GLOBAL_KDS_PORT"),
+                diagnostics(
+                    self.global_diagnostics,
+                    "TORII_GLOBAL_DIAGNOSTICS_ADDRESS",
+                    "set TORII_GLOBAL_DIAGNOSTICS_PORT",
                 ),
-                (host.address, self.zone_api, "set TORII_ZONE_API_PORT"),
             ]);
         }
-        for (address, port, fix) in needed {
-            check(address, port, "the control plane", "--address", fix)?;
+        if holds_store && self.has_http {
+            let fix = "set TORII_GLOBAL_HTTP=false";
+            all.push(listener(loopback(host), global::HTTP_PORT, fix));
         }
-        if matches!(host.role, Role::First(_)) {
-            self.global_diagnostics.check(host.address, "GLOBAL")?;
-        }
-        if host.role.zone().is_some() {
-            self.zone_diagnostics.check(host.address, "ZONE")?;
-        }
-        Ok(())
+        all
     }
-}
-
-fn flags_from_env<T: Args>(part: &str) -> Result<T, Failure> {
-    T::augment_args(Command::new("run"))
-        .try_get_matches_from(["run"])
-        .and_then(|matches| T::from_arg_matches(&matches))
-        .map_err(|error| {
-            let text = error.to_string();
-            let cause = text
-                .lines()
-                .next()
-                .unwrap_or_default()
-                .trim_start_matches("error: ");
-            Failure::Usage(format!("{cause}; correct its variable TORII_{part}_*"))
-        })
 }
 
 /// Checks that `user` can listen on a TCP port. `flag` is the one that chooses the address, and `fix`
 /// says how to choose another port.
-pub(super) fn check(
+///
+/// # Errors
+/// Fails with the cause and the fix.
+pub fn check_port(
     address: IpAddr,
     port: u16,
     user: &str,
     flag: &str,
     fix: &str,
-) -> Result<(), Failure> {
+) -> Result<(), HostError> {
     let address = SocketAddr::new(address, port);
     let Err(error) = TcpListener::bind(address) else {
         return Ok(());
@@ -177,7 +184,7 @@ pub(super) fn check(
         ErrorKind::AddrNotAvailable => format!("this host does not have that address. Correct {flag}"),
         _ => error.to_string(),
     };
-    Err(Failure::Other(format!(
+    Err(HostError::Other(format!(
         "{user} cannot listen on {address}: {cause}"
     )))
 }
@@ -185,7 +192,6 @@ pub(super) fn check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::join_token::JoinRole;
 
     #[test]
     fn configured_port_is_checked_and_its_variable_is_named() {
@@ -198,15 +204,10 @@ mod tests {
             dataplane_port: Some(address.port()),
             ..ZoneFlags::default()
         };
-        let ports = Ports::new(&GlobalFlags::default(), &zone).unwrap();
+        let ports = Ports::new(&GlobalFlags::default(), &zone);
         assert_eq!(ports.zone_api, 2);
-        let host = Host {
-            role: Role::Joined(JoinRole::Zone("west".to_owned())),
-            address: address.ip(),
-            joined: Vec::new(),
-            join_token_id: None,
-        };
-        let error = ports.check(&host).unwrap_err().to_string();
+        let listeners = ports.listeners(address.ip(), false);
+        let error = listeners[0].check().unwrap_err().to_string();
         assert!(error.contains(&address.to_string()), "{error}");
         assert!(error.ends_with("set TORII_ZONE_DATAPLANE_PORT"), "{error}");
     }

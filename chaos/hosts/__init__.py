@@ -1,0 +1,1 @@
+"""Hosts with the Debian package and real systemd, under random events."""
