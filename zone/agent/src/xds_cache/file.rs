@@ -11,9 +11,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use prost::Message;
+use redb::backends::InMemoryBackend;
 use redb::{
-    ConcurrencyMode, Database, ReadOnlyDatabase, ReadableDatabase, ReadableTable as _, Table,
-    TableDefinition,
+    ConcurrencyMode, Database, ReadOnlyDatabase, ReadableDatabase, ReadableTable as _,
+    StorageBackend as _, Table, TableDefinition,
 };
 
 use torii_auth::token::TokenCipher;
@@ -142,11 +143,7 @@ pub(crate) fn read_config(
     builder.set_check_integrity_on_open(true);
     let result = match builder.open_read_only(&path) {
         Ok(database) => read_records(&database, &cipher, collect),
-        // Only a writer can recover the file after a crash.
-        Err(_) => match builder.open(&path) {
-            Ok(database) => read_records(&database, &cipher, collect),
-            Err(error) => Err(error.into()),
-        },
+        Err(_) => recover_copy(&path).and_then(|copy| read_records(&copy, &cipher, collect)),
     };
     match result {
         Ok(config) => Some((config, resources)),
@@ -155,6 +152,19 @@ pub(crate) fn read_config(
             None
         }
     }
+}
+
+/// Opens a file that was not closed. That needs writes, and the disk may be full or read-only.
+fn recover_copy(path: &Path) -> Result<Database, redb::Error> {
+    let content = fs::read(path)?;
+    let copy = InMemoryBackend::new();
+    copy.set_len(content.len() as u64)
+        .map_err(io::Error::other)?;
+    copy.write(0, &content).map_err(io::Error::other)?;
+    let mut builder = Database::builder();
+    builder.set_cache_size(CACHE_BYTES);
+    builder.set_check_integrity_on_open(true);
+    Ok(builder.create_with_backend(copy)?)
 }
 
 /// Calls `visit` with each key and record. They are authentic only if this succeeds.
