@@ -1,11 +1,11 @@
 //! `torii delete`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
 use torii_api::bulk_delete_exemption;
 use torii_api_types::status::ControlPlaneRole;
-use torii_resource::edge::{OnUnprotected, is_restriction};
 use torii_resource::format::ParseMode;
 use torii_resource::labels::{LabelSelector, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
@@ -29,13 +29,13 @@ Examples:
   torii delete httproute shop
   torii delete httproutes shop blog -n sales
   torii delete httproute/shop gateway/edge --dry-run
-  torii delete -f gateway.yaml                delete every resource in the file, in reverse order
+  torii delete -f gateway.yaml                delete every resource in the file
   torii delete gateway edge --wait
   torii delete httproutes -l team=shop --dry-run
   torii delete all -A -l torii.io/owner=shop  delete what `torii apply --owner shop` applied
 
-Each resource is deleted in its own revision, and edge policies last. With --selector, KIND can also be comma-separated
-kinds, or all for every kind except Meshes, Zones and credentials.";
+All resources are deleted in one revision, or none is. With --selector, KIND can also be comma-separated kinds, or all for
+every kind except Meshes, Zones and credentials.";
 
 /// Delete resources
 #[derive(Args, Debug)]
@@ -84,14 +84,6 @@ pub(crate) struct Delete {
     connection: ConnectionFlags,
 }
 
-/// Puts edge policies after the routes that they protect, and their data after them.
-fn deletion_order(key: &ResourceKey) -> u8 {
-    match key.kind.as_str() {
-        "OpaqueSecret" | "ConfigMapData" => 2,
-        kind => u8::from(gateway_api::EDGE_KINDS.contains(&kind)),
-    }
-}
-
 /// Result of deleting one resource.
 enum DeleteOutcome {
     /// Deleted at this revision, if the control plane reported it.
@@ -120,34 +112,28 @@ impl Delete {
                 (_, *key) = locate(&client, &self.scope, named).await;
             }
         }
-        keys.sort_by_key(deletion_order);
         if self.dry_run {
             for warning in client.preview_delete(&keys).await? {
                 error::warn(&warning, terminal);
             }
         }
-        let mut client = client.with_confirmations(self.unprotected.confirmations());
-        // A route goes before its policy, and its requests must not fall to another in between.
-        if keys.iter().any(|key| is_restriction(key.kind.as_str())) {
-            client = client.with_unprotected(OnUnprotected::Review);
-        }
-        let mut of_deleted = self.unprotected.confirmations();
-        for key in keys.iter().filter(|key| is_restriction(key.kind.as_str())) {
-            of_deleted.insert(&key.name, None);
-        }
+        let client = client.with_confirmations(self.unprotected.confirmations());
         let wait = self.wait.prepare(&client).await;
         let mut revision = None;
         let mut missing = Vec::new();
+        let mut batch = None;
+        if keys.len() > 1 && !self.dry_run {
+            let response = client.delete_all(&keys).await?;
+            for warning in &response.warnings {
+                error::warn(warning, terminal);
+            }
+            let outcomes = response.outcomes.iter();
+            let deleted =
+                outcomes.map(|found| ResourceKey::new(&found.kind, &found.mesh, &found.name));
+            batch = Some((response.revision, deleted.collect()));
+        }
         for key in &keys {
-            let outcome = match self.delete(&client, key, terminal).await {
-                // What cannot be closed may lose only the policies that are deleted anyway.
-                Err(Failure::Client(error)) if error.status() == Some(409) => {
-                    let client = client.clone().with_confirmations(of_deleted.clone());
-                    self.delete(&client, key, terminal).await
-                }
-                outcome => outcome,
-            };
-            match outcome? {
+            match self.delete(&client, key, batch.as_ref(), terminal).await? {
                 DeleteOutcome::Deleted(deleted_at) => revision = revision.max(deleted_at),
                 DeleteOutcome::NotFound(title) => missing.push(title),
             }
@@ -179,7 +165,7 @@ impl Delete {
             let warning = format!("mesh {mesh:?} is ignored: the documents name their meshes");
             error::warn(&warning, terminal);
         }
-        // Files list a resource after those it references, so delete in reverse order.
+        // Files list a resource after those it references.
         Ok(manifests.keys().rev().cloned().collect())
     }
 
@@ -231,48 +217,54 @@ impl Delete {
         Ok(keys)
     }
 
+    /// Deletes one resource, unless `batch` has the revision and the deleted keys of a request for all. Prints the result.
     async fn delete(
         &self,
         client: &RestClient,
         key: &ResourceKey,
+        batch: Option<&(u64, BTreeSet<ResourceKey>)>,
         terminal: Terminal,
     ) -> Result<DeleteOutcome, Failure> {
         let kind = kind_arg::find(key.kind.as_str())?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
-        let (result, verb) = if self.dry_run {
-            let found = client.get(kind, &key.mesh, &key.name).await;
-            (found.map(|_| (None, Vec::new())), "would be deleted")
-        } else {
-            (client.delete(kind, &key.mesh, &key.name).await, "deleted")
+        let result = match batch {
+            Some((revision, deleted)) => {
+                Ok(deleted.contains(key).then(|| (Some(*revision), Vec::new())))
+            }
+            None if self.dry_run => {
+                let found = client.get(kind, &key.mesh, &key.name).await;
+                found.map(|_| Some((None, Vec::new())))
+            }
+            None => client.delete(kind, &key.mesh, &key.name).await.map(Some),
         };
-        match result {
-            Ok((revision, warnings)) => {
-                let prefix = format!("{title}: ");
-                for warning in warnings {
-                    // The warnings that batches also return already name the resource.
-                    let text = warning.strip_prefix(&prefix).unwrap_or(&warning);
-                    error::warn(&format!("{prefix}{text}"), terminal);
-                }
-                print(&format!("{title} {verb}"))?;
-                Ok(DeleteOutcome::Deleted(revision))
+        let deleted = match result {
+            Err(ClientError::Rejected(problem)) if problem.status == 404 => None,
+            result => result?,
+        };
+        let Some((revision, warnings)) = deleted else {
+            let copy = gateway_api::copy_name(&key.name);
+            if gateway_api::is_kind(kind.name) && client.get(kind, "", &copy).await.is_ok() {
+                return Err(Failure::Other(format!(
+                    "{title} is owned by the global control plane; delete it there"
+                )));
             }
-            Err(ClientError::Rejected(problem)) if problem.status == 404 => {
-                if gateway_api::is_kind(kind.name)
-                    && client
-                        .get(kind, "", &gateway_api::copy_name(&key.name))
-                        .await
-                        .is_ok()
-                {
-                    return Err(Failure::Other(format!(
-                        "{title} is owned by the global control plane; delete it there"
-                    )));
-                }
-                if self.ignore_not_found {
-                    print(&format!("{title} not found"))?;
-                }
-                Ok(DeleteOutcome::NotFound(title))
+            if self.ignore_not_found {
+                print(&format!("{title} not found"))?;
             }
-            Err(error) => Err(error.into()),
+            return Ok(DeleteOutcome::NotFound(title));
+        };
+        let prefix = format!("{title}: ");
+        for warning in warnings {
+            // The warnings that batches also return already name the resource.
+            let text = warning.strip_prefix(&prefix).unwrap_or(&warning);
+            error::warn(&format!("{prefix}{text}"), terminal);
         }
+        let verb = if self.dry_run {
+            "would be deleted"
+        } else {
+            "deleted"
+        };
+        print(&format!("{title} {verb}"))?;
+        Ok(DeleteOutcome::Deleted(revision))
     }
 }

@@ -44,22 +44,23 @@ fn run_with_closed_stdout(home: &Path, server: &StubServer, arguments: &[&str]) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn delete_continues_after_broken_pipe_or_not_found() {
+async fn delete_reports_missing_resource_despite_broken_pipe() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("two.yaml");
     std::fs::write(&file, "type: Zone\nname: a\n---\ntype: Zone\nname: b\n").unwrap();
     let arguments = ["delete", "-f", file.to_str().unwrap()];
-    for (first, code) in [(200, 0), (404, 1)] {
-        let replies = [first, 200].map(|status| StubReply::respond(status, "{}"));
-        let server = StubServer::http(&replies).await;
+    for (deleted, code) in [(["a", "b"].as_slice(), 0), (&["a"], 1)] {
+        let document =
+            |name| json!({"document": 0, "type": "Zone", "name": name, "outcome": "Deleted"});
+        let documents: Vec<_> = deleted.iter().map(document).collect();
+        let body = json!({"revision": 2, "documents": documents, "warnings": []});
+        let server = StubServer::http(&[StubReply::respond(200, &body.to_string())]).await;
         let output = run_with_closed_stdout(home.path(), &server, &arguments);
         assert_eq!(output.status.code(), Some(code), "{output:?}");
-        let requests = server.requests();
-        let requests: Vec<_> = requests
-            .iter()
-            .map(|request| (&*request.method, &*request.path))
-            .collect();
-        assert_eq!(requests, [("DELETE", "/zones/b"), ("DELETE", "/zones/a")]);
+        let [request] = &server.requests()[..] else {
+            panic!("expected one request");
+        };
+        assert_eq!(request.path, "/torii/delete");
     }
 }
 

@@ -4,7 +4,6 @@ pub(crate) mod batch;
 pub(crate) mod cascade;
 pub(crate) mod decode;
 pub mod default_generators;
-pub(crate) mod delete_preview;
 pub(crate) mod edge_policies;
 pub(crate) mod gateway_warnings;
 pub(crate) mod history;

@@ -170,16 +170,6 @@ impl RestClient {
         self.call(request.json(&list)?).await
     }
 
-    /// Returns warnings about the references that deleting these resources would break.
-    ///
-    /// # Errors
-    /// Fails if the caller may not read a resource or the request fails.
-    pub async fn preview_delete(&self, keys: &[ResourceKey]) -> Result<Vec<String>, ClientError> {
-        let request = HttpRequest::idempotent_post("/torii/delete-preview");
-        let response: WriteResponse = self.call(request.json(&keys)?).await?;
-        Ok(response.warnings)
-    }
-
     /// Returns the changes in `revisions`, with each resource before and after. `revisions` is a
     /// single revision (`12`) or a range that excludes its start (`12..20`).
     ///
@@ -462,7 +452,7 @@ fn collection_path(kind: &Descriptor, mesh: Option<&str>) -> String {
 }
 
 /// Decodes the response to a batch request.
-fn decode_batch(response: &RestResponse) -> Result<BatchResponse, ClientError> {
+pub(super) fn decode_batch(response: &RestResponse) -> Result<BatchResponse, ClientError> {
     response.decode::<AppliedBatch>().map(BatchResponse::from)
 }
 

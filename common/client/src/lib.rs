@@ -12,6 +12,7 @@
 mod api;
 mod console;
 pub mod context;
+mod deletes;
 mod envoy_admin;
 mod error;
 mod gateway_api;

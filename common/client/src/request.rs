@@ -8,6 +8,9 @@ use serde::Serialize;
 
 use super::ClientError;
 
+/// Deletes several resources.
+pub(super) const DELETE_ALL_PATH: &str = "/torii/delete";
+
 /// A request to the REST API.
 #[derive(Clone, Debug)]
 pub struct HttpRequest {
@@ -94,7 +97,7 @@ impl HttpRequest {
 
     /// Returns whether the server applies the request only once if it has an `Idempotency-Key`.
     pub(super) fn takes_idempotency_key(&self) -> bool {
-        matches!(self.method, Method::PUT | Method::DELETE)
+        matches!(self.method, Method::PUT | Method::DELETE) || self.path == DELETE_ALL_PATH
     }
 
     /// Rejects `.` and `..` as names. URL parsing removes such segments, so deleting the Secret

@@ -118,6 +118,9 @@ def make_valid(case):
             body = copy_of("meshtraces", "started")
         case "commandRollout":
             case.path_parameters["command"] = "pause"
+        case "deleteResources":
+            write("deleted")
+            body = [{"kind": "MeshTrace", "mesh": "default", "name": "deleted"}]
         case "previewDelete":
             body = [{"kind": "Mesh", "mesh": "", "name": "default"}]
         case "listChanges":

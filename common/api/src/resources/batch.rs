@@ -3,6 +3,7 @@
 //! what that owner applied earlier and the batch lacks.
 
 pub(crate) mod change_plan;
+pub(crate) mod delete;
 mod files;
 pub(crate) mod start_rollout;
 mod warnings;

@@ -21,7 +21,7 @@ use crate::api::Api;
 use crate::authn::authn_layer::require_authentication;
 use crate::inspect::hostnames;
 use crate::login;
-use crate::resources::{batch, delete_preview, history, watch};
+use crate::resources::{batch, history, watch};
 use crate::rollouts::admission::user_name;
 use crate::server::openapi::{self, ServedDocument};
 use crate::server::problem::Problem;
@@ -93,7 +93,8 @@ fn system_routes() -> Routes {
         .route(Action::ManageTokens, || routes!(token_lifecycle::revoke))
         .route(Action::ManageTokens, || routes!(token_lifecycle::rotate))
         .route(WRITE, || routes!(batch::apply))
-        .route(READ, || routes!(delete_preview::preview))
+        .route(WRITE, || routes!(batch::delete::delete))
+        .route(READ, || routes!(batch::delete::preview))
         .route(READ, || routes!(history::changes))
         .route(WRITE, || routes!(history::undo))
         .route(READ, || routes!(watch::watch))

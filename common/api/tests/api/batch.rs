@@ -13,10 +13,14 @@ use crate::fixture::{Fixture, TestResponse, empty_resource, request};
 const PATH: &str = "/torii/resources";
 
 async fn apply(fixture: &Fixture, yaml: &str) -> TestResponse {
+    apply_with(fixture, "", yaml).await
+}
+
+pub(crate) async fn apply_with(fixture: &Fixture, query: &str, yaml: &str) -> TestResponse {
     fixture
         .send(request(
             "PUT",
-            PATH,
+            &format!("{PATH}{query}"),
             Some(yaml),
             &[("content-type", "application/yaml")],
         ))
@@ -65,6 +69,31 @@ async fn batch_with_new_mesh_is_one_revision() {
         .map(|index| again["documents"][index]["outcome"].clone())
         .collect();
     assert_eq!(outcomes, ["Updated", "Unchanged", "Unchanged"]);
+}
+
+#[tokio::test]
+async fn several_deletes_are_one_revision_or_none() {
+    let fixture = Fixture::global().await;
+    assert_eq!(apply(&fixture, VALID_BATCH).await.status, 200);
+    let before = fixture.revision();
+    let key = |kind, mesh, name| json!({"kind": kind, "mesh": mesh, "name": name});
+    let mut keys = vec![
+        key("Secret", "demo", "s"),
+        key("Secret", "demo", "absent"),
+        key("Mesh", "", "demo"),
+        key("MeshGateway", "demo", "edge"),
+        key("HostFiles", "", "edge-1"),
+    ];
+    for (status, revisions) in [(400, 0), (200, 1), (200, 1)] {
+        let body = json!(keys).to_string();
+        let headers = [("content-type", "application/json")];
+        let delete = request("POST", "/torii/delete", Some(&body), &headers);
+        let response = fixture.send(delete).await;
+        assert_eq!(response.status, status, "{}", response.text());
+        assert_eq!(fixture.revision(), before + revisions);
+        keys.truncate(4);
+    }
+    assert!(fixture.stored("MeshGateway", "demo", "edge").is_none());
 }
 
 #[tokio::test]
