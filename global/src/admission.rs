@@ -78,6 +78,10 @@ impl AdmissionHooks for GlobalAdmissionHooks {
         crate::zones::kuma_zones(view)
     }
 
+    fn host_zones(&self, view: &View) -> Vec<String> {
+        crate::hosts::names(view)
+    }
+
     fn before_delete(&self, key: &ResourceKey, after: &ProjectedState<'_>) -> Result<(), Problem> {
         match key.kind.as_str() {
             kind if kind == Secret::DESCRIPTOR.name => mesh_ca::check_not_in_use(key, after),

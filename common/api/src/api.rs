@@ -97,6 +97,11 @@ pub trait AdmissionHooks: Send + Sync {
         Vec::new()
     }
 
+    /// Returns the zones that are hosts of `torii run`, where all gateways share one address.
+    fn host_zones(&self, _view: &View) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the store metadata to write atomically with a request's changes.
     fn metadata_updates(
         &self,

@@ -40,8 +40,8 @@ pub use model::{
 };
 pub use parent::{ParentListener, RouteAttacher};
 pub use resolver::{
-    AdmissionResolver, GatewayChange, GatewayResolver, KumaOriginLookup, OwnedListeners,
-    ResolverChanges, ServedRoute,
+    AdmissionResolver, GatewayChange, GatewayPorts, GatewayResolver, KumaOriginLookup,
+    OwnedListeners, ResolverChanges, ServedRoute,
 };
 pub use route::ListenerKey;
 pub use secret::{needs_previous_version, server_certificate};

@@ -43,7 +43,7 @@ use kuma::KumaAttachments;
 use listeners::GatewayListeners;
 use routes::{AttachedRoute, SharedValues};
 
-pub use admission::{AdmissionResolver, OwnedListeners, ServedRoute};
+pub use admission::{AdmissionResolver, GatewayPorts, OwnedListeners, ServedRoute};
 pub use kuma::KumaOriginLookup;
 
 /// A Gateway that was added, changed or removed.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use torii_gateway_api::{AdmissionResolver, OverBudget};
+use torii_gateway_api::{AdmissionResolver, GatewayPorts, OverBudget};
 use torii_resource::edge::{GatewayPort, MatchKind, Requests, RetainedMatches, policy_kind};
 use torii_resource::gateway_api::{EDGE_KINDS, SourceMeta};
 use torii_resource::wildcard::covering;
@@ -66,6 +66,11 @@ impl ResolvedWrite<'_> {
     /// Returns why a ListenerSet may not have one of its ports after the write.
     pub fn forbidden_port(&self, set: &ResourceKey) -> Option<String> {
         self.after.resolver.forbidden_port(set)
+    }
+
+    /// Returns the ports of all Gateways, before and after the write.
+    pub fn tcp_ports(&self) -> [Vec<GatewayPorts<'_>>; 2] {
+        [self.before, &self.after].map(|index| index.resolver.tcp_ports())
     }
 
     /// Returns an object that the write puts over a budget, or further over it. Only the namespaces of `changed` count.

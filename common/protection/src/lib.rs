@@ -25,3 +25,4 @@ pub use policy::{RESTRICTION_KINDS, is_restricting};
 pub use report::{Loss, LossCause};
 pub use retain::{Decision, WriteContext, decide};
 pub use route::ROUTE_KINDS;
+pub use torii_gateway_api::GatewayPorts;

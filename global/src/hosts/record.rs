@@ -62,6 +62,10 @@ impl Host {
     }
 }
 
+pub(crate) fn names(view: &View) -> Vec<String> {
+    Host::all(view).map(|(name, _)| name.to_owned()).collect()
+}
+
 /// Returns whether a zone is that of a host whose tokens are valid.
 pub(crate) fn has_tokens(state: &ProjectedState<'_>, zone: &str) -> bool {
     let record = state.stored(&key(zone));

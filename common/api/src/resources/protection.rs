@@ -2,6 +2,7 @@
 //! budget or weakens a restriction as a side effect, or it closes the requests (decision 050).
 
 mod certificates;
+mod host_ports;
 mod refusal;
 mod state;
 
@@ -84,13 +85,20 @@ pub(crate) fn review(
     let checks_restrictions = write.changes_routing && write.has_restrictions;
     // Only a stored object gets a status, so the zone reports the budgets of those.
     let checks_budgets = write.has_shared_gateway && !is_forwarded;
-    if !checks_restrictions && !checks_budgets {
+    let mut hosts = Vec::new();
+    if !is_forwarded && host_ports::may_conflict(view, &proposal.changes) {
+        hosts = api.admission_hooks.host_zones(view);
+    }
+    if !checks_restrictions && !checks_budgets && hosts.is_empty() {
         return Ok(removals);
     }
     let index = api.protection.index(view);
     let resolved = index.resolve(&write.versions);
     if checks_budgets {
         check_shares(view, &resolved, &write.versions, can_read)?;
+    }
+    if !hosts.is_empty() {
+        host_ports::check(view, &resolved, &write.versions, &hosts, can_read)?;
     }
     if !checks_restrictions {
         return Ok(removals);

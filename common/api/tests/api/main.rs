@@ -12,6 +12,7 @@ mod authz;
 mod batch;
 mod crud;
 mod fixture;
+mod hosts;
 mod input;
 mod inspect;
 mod inspect_target_refs;

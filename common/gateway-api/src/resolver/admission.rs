@@ -1,5 +1,6 @@
 //! Resolves the objects of one store without a zone, so that a write can be judged before it is stored.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_resource::gateway_api::{self as api, MeshBackend, SourceMeta};
@@ -8,6 +9,7 @@ use torii_resource::meta::label;
 use torii_resource::{Mode, Resource, ResourceKey, edge};
 
 use super::{GatewayResolver, ResolverChanges};
+use crate::ListenerProtocol;
 use crate::backend::FoundService;
 use crate::budget::{ACME_CERTIFICATE, DATA_KINDS, LISTENER_KINDS, OverBudget};
 use crate::edge::ResolvedPolicy;
@@ -34,6 +36,17 @@ pub struct OwnedListeners<'a> {
     pub gateway: Option<&'a ResourceKey>,
     /// Those with a valid protocol, port and hostname, each with whether it is accepted.
     pub listeners: Vec<(&'a ResolvedListener, bool)>,
+}
+
+/// The ports that the proxies of one Gateway open.
+#[derive(Debug)]
+pub struct GatewayPorts<'a> {
+    /// The Gateway.
+    pub key: &'a ResourceKey,
+    /// The name of its mesh.
+    pub mesh: &'a str,
+    /// Its TCP ports.
+    pub ports: BTreeSet<u32>,
 }
 
 /// A route, and where it gets requests.
@@ -120,6 +133,26 @@ impl AdmissionResolver {
             .get(&objects.parents.get(set)?.gateway_key)?;
         let forbidden = forbidden_ports(objects.listener_sets.get(set)?, gateway, objects);
         forbidden.into_iter().next().map(|(_, why)| why.message)
+    }
+
+    /// Returns each Gateway with its mesh, and the TCP ports of its accepted listeners, also those of ListenerSets.
+    pub fn tcp_ports(&self) -> Vec<GatewayPorts<'_>> {
+        let mut all = Vec::new();
+        for gateway in self.resolver.objects.gateways.values() {
+            let key = &gateway.meta.key;
+            let mut ports = BTreeSet::new();
+            for owner in self.sets_of(key).into_iter().chain([key]) {
+                let listeners = self.listeners(owner).map(|owned| owned.listeners);
+                for (listener, is_accepted) in listeners.unwrap_or_default() {
+                    if is_accepted && listener.protocol != ListenerProtocol::Udp {
+                        ports.insert(listener.port);
+                    }
+                }
+            }
+            let mesh = &gateway.spec.mesh;
+            all.push(GatewayPorts { key, mesh, ports });
+        }
+        all
     }
 
     /// Returns the listeners of a Gateway or ListenerSet, if the object exists.

@@ -1,0 +1,138 @@
+//! What is different for the hosts of `torii run`: their files, and the ports that their gateways share.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use torii_api::{AdmissionHooks, PlannedWrite, Problem};
+use torii_store::{Change, View};
+
+use crate::batch::apply_with;
+use crate::fixture::Fixture;
+
+struct OneHost;
+
+impl AdmissionHooks for OneHost {
+    fn dependent_changes(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
+        Ok(Vec::new())
+    }
+
+    fn host_zones(&self, _view: &View) -> Vec<String> {
+        vec!["edge-1".to_owned()]
+    }
+}
+
+fn object(kind: &str, name: &str, zones: &str, spec: &Value) -> String {
+    let mut metadata = json!({"name": name, "namespace": "default"});
+    if !zones.is_empty() {
+        metadata["annotations"] = json!({"torii.io/zones": zones});
+    }
+    let version = "gateway.networking.k8s.io/v1";
+    json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec}).to_string()
+}
+
+fn listeners(port: u16) -> Value {
+    json!([{"name": "http", "protocol": "HTTP", "port": port}])
+}
+
+#[tokio::test]
+async fn two_gateways_cannot_get_one_port_of_a_host() {
+    let fixture = Fixture::with_admission_hooks(Arc::new(OneHost)).await;
+    let gateway = |name, port, zones| {
+        let allowed = json!({"namespaces": {"from": "Same"}});
+        let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(port), "allowedListeners": allowed});
+        object("Gateway", name, zones, &spec)
+    };
+    let set = |parent, port| {
+        let spec = json!({"parentRef": {"name": parent}, "listeners": listeners(port)});
+        object("ListenerSet", "more", "", &spec)
+    };
+    for (document, status) in [
+        ("{type: Mesh, name: default}".to_owned(), 200),
+        (gateway("a", 80, ""), 200),
+        (gateway("b", 80, ""), 409),
+        (gateway("b", 80, "cluster"), 200),
+        (gateway("b", 80, "cluster,edge-1"), 409),
+        (gateway("b", 81, ""), 200),
+        (set("b", 80), 409),
+        (set("b", 82), 200),
+        (gateway("a", 82, ""), 409),
+        // It has no Gateway yet, and so takes no port.
+        (set("c", 80), 200),
+        (gateway("c", 83, ""), 409),
+        (
+            [gateway("a", 81, ""), gateway("b", 80, "")].join("\n---\n"),
+            200,
+        ),
+    ] {
+        let response = apply_with(&fixture, "", &document).await;
+        assert_eq!(response.status, status, "{document}: {}", response.text());
+    }
+}
+
+/// Each step is a writer, its documents with a version `+` or `-`, and the store and the differing names afterward.
+#[tokio::test]
+async fn files_write_only_what_has_changed_in_them() {
+    let fixture = Fixture::global().await;
+    apply_with(&fixture, "", "{type: Mesh, name: default}").await;
+    for (writer, files, stored, differing) in [
+        ("one", "a+ b+", "a+ b+", ""),
+        ("api", "a-", "a- b+", ""),
+        // A restart, and an edit of another document.
+        ("one", "a+ b+", "a- b+", "a"),
+        ("one", "a+ b-", "a- b-", "a"),
+        // A new host has an old copy.
+        ("two", "a+ b+", "a- b-", "a b"),
+        ("two", "a- b-", "a- b-", ""),
+        ("two", "a- b- c+", "a- b- c+", ""),
+        // The files of one host do not prune those of another.
+        ("one", "a- b+", "a- b+ c+", ""),
+        ("two&overwrite=true", "a- b- c+", "a- b- c+", ""),
+        // No document at all may be a failed checkout.
+        ("two", "", "a- b- c+", "c"),
+        ("two", "a- b-", "a- b-", ""),
+    ] {
+        let documents = files.split_whitespace().map(|word| {
+            let (name, version) = word.split_at(1);
+            let timeout = if version == "+" { "1s" } else { "2s" };
+            let all = json!([{"match": {"kuma.io/service": "*"}}]);
+            json!({"type": "Timeout", "mesh": "default", "name": name, "sources": all, "destinations": all, "conf": {"connectTimeout": timeout}}).to_string()
+        });
+        let body = Vec::from_iter(documents).join("\n---\n");
+        let query = match writer {
+            "api" => String::new(),
+            host => format!("?owner=files&prune=true&host={host}"),
+        };
+        let response = apply_with(&fixture, &query, &body).await;
+        assert_eq!(
+            response.status,
+            200,
+            "{writer} {files}: {}",
+            response.text()
+        );
+        let describe = |list: &Value, with_state: bool| {
+            let mut words = Vec::new();
+            for item in list.as_array().into_iter().flatten() {
+                let state = if item["conf"]["connectTimeout"] == "1s" {
+                    "+"
+                } else {
+                    "-"
+                };
+                let state = if with_state { state } else { "" };
+                words.push(format!("{}{state}", item["name"].as_str().unwrap()));
+            }
+            words.join(" ")
+        };
+        let found = (
+            describe(
+                &fixture.get("/meshes/default/timeouts").await.json()["items"],
+                true,
+            ),
+            describe(&response.json()["differing"], false),
+        );
+        assert_eq!(
+            (&*found.0, &*found.1),
+            (stored, differing),
+            "{writer} {files}"
+        );
+    }
+}
