@@ -252,7 +252,8 @@ async fn remove(
 
 fn invitations(request: &AuthenticatedRequest, view: &View) -> Vec<TokenRecord> {
     let mut all = token_records::unexpired_tokens(view, &request.api.keys.load(), clock::now());
-    all.retain(|token| token.kind == TokenKind::Join.to_string());
+    let kinds = [TokenKind::Join, TokenKind::Node].map(|kind| kind.to_string());
+    all.retain(|token| kinds.contains(&token.kind));
     all
 }
 

@@ -125,7 +125,7 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
         || async {
             let audit = deployment.torii(&["audit"], "").await.unwrap();
             let expected = [
-                "Invitation global-2 created",
+                " of node global-2 ",
                 "GlobalNode global-2 created",
                 "GlobalNode global-3 deleted",
             ];

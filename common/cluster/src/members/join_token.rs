@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use futures::future::join_all;
 
-use torii_api::Problem;
+use torii_api::tokens::hosts;
 use torii_api::tokens::join::{self, JoinTokenState};
+use torii_api::{AuthenticatedRequest, Problem};
 use torii_auth::tls::Ca;
 use torii_auth::{NodeClaims, duration};
 use torii_proto::kuma::system::v1alpha1::Secret;
@@ -25,6 +27,9 @@ use crate::init::{CERTIFICATE_VALIDITY, node_sans};
 use crate::node_dir::ClusterMember;
 use crate::peers::member_list;
 use crate::status::raft_timing;
+
+/// A join token yields all keys of the cluster.
+const MAX_LIFETIME: Duration = Duration::from_hours(24);
 
 impl Members {
     /// Lists all members with their current replication progress.
@@ -68,6 +73,7 @@ impl Members {
     /// Issues a join token for a new node, or for the replacement of a failed one.
     pub(super) async fn issue_join_token(
         &self,
+        caller: &AuthenticatedRequest,
         request: &JoinTokenRequest,
     ) -> Result<JoinTokenResponse, Problem> {
         let local_address = self.address();
@@ -79,8 +85,8 @@ impl Members {
         let valid_for = duration::parse(&request.valid_for).map_err(|error| {
             Problem::invalid_field("Invalid request", "validFor", error.to_string())
         })?;
-        if valid_for.is_zero() {
-            let reason = "must be greater than zero, e.g. 1h";
+        if valid_for.is_zero() || valid_for > MAX_LIFETIME {
+            let reason = "must be greater than zero and at most 24h, e.g. 1h";
             return Err(Problem::invalid_field(
                 "Invalid request",
                 "validFor",
@@ -93,10 +99,8 @@ impl Members {
             address: request.address,
             ca: self.trust_bundle_pem(),
         };
-        let token = self.keys.load().issue(&claims, clock::now(), valid_for);
-        let token = token.map_err(|error| Problem::conflict(error.to_string()))?;
         Ok(JoinTokenResponse {
-            token,
+            token: hosts::node_token(caller, &claims, valid_for).await?,
             at: local_address,
         })
     }

@@ -13,7 +13,6 @@ use torii_api_types::members::FinalizeUpgradeResponse;
 use torii_audit::{EventKind, note};
 use torii_auth::bearer;
 use torii_auth::rbac::{Action, Identity};
-use torii_store::{AdminOperation, Outcome};
 use utoipa_axum::routes;
 
 use super::Members;
@@ -81,15 +80,7 @@ async fn issue_join_token(
         let reason = "must contain only lowercase letters, digits and '-'";
         return Err(Problem::invalid_field("Invalid request", "name", reason));
     }
-    let response = members.issue_join_token(&params).await?;
-    // Write the audit record before returning the token, so that no token exists without a record.
-    let by = request.identity.to_string();
-    let operation = AdminOperation::new(by, "Invitation", &params.name, Outcome::Created);
-    request.api.store.record_audit(operation).await?;
-    let invitation = torii_resource::ResourceKey::new("Invitation", "", &params.name);
-    note::change(&invitation, Outcome::Created);
-    note::issued_token(&response.token);
-    Ok(Json(response).into_response())
+    Ok(Json(members.issue_join_token(&request, &params).await?).into_response())
 }
 
 /// Adds the calling node to the cluster, and returns its credentials.
