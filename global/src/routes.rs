@@ -26,7 +26,7 @@ use torii_cluster::ca_state;
 use torii_cluster::members;
 use torii_cluster::status::{
     disk_problems, failure_tolerance, node_disk, raft_timing, read_problem, to_node_problems,
-    two_nodes_warning,
+    two_nodes_warning, unfinished_change_warning,
 };
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
@@ -244,7 +244,9 @@ impl GlobalRouteState {
         let mut status = evaluator.status().await?;
         status.add_problems(problems);
         if let Some(raft) = &mut status.raft {
-            let tolerance = unreachable.map(|voters| failure_tolerance(&status.nodes, voters));
+            let members = self.store.members().borrow().clone();
+            let tolerance =
+                unreachable.map(|voters| failure_tolerance(&members, &status.nodes, voters));
             raft.failure_tolerance = Some(tolerance.unwrap_or(0));
         }
         Ok(status)
@@ -293,6 +295,7 @@ impl StatusSource for GlobalRouteState {
         expirations.extend(mtls_expiry::by_zone(&zones));
         problems.extend(disk_problems(&members, &disks));
         problems.extend(two_nodes_warning(&members));
+        problems.extend(unfinished_change_warning(&members));
         let schedules = members.nodes.iter();
         problems
             .extend(schedules.filter_map(|node| last_backup::schedule_problem(&view, &node.name)));

@@ -94,9 +94,24 @@ pub fn two_nodes_warning(members: &Membership) -> Option<ReportedProblem> {
     ))
 }
 
+/// Returns a warning while a change of voters is unfinished.
+pub fn unfinished_change_warning(members: &Membership) -> Option<ReportedProblem> {
+    let reason = "a change of the voters is unfinished, so writes need a majority of the old and of the new ones. Stop no node until the leader has finished it";
+    members
+        .is_joint
+        .then(|| ReportedProblem::warning(ProblemCode::NotFaultTolerant, reason))
+}
+
 /// Returns how many more voters may fail before writes stop. `unreachable` is the leader's view.
-/// Only a voter that is known to store entries counts.
-pub fn failure_tolerance(nodes: &[ReportedNode], unreachable: &[UnreachableVoter]) -> usize {
+/// Only a voter that is known to store entries counts, and none during a change of voters.
+pub fn failure_tolerance(
+    members: &Membership,
+    nodes: &[ReportedNode],
+    unreachable: &[UnreachableVoter],
+) -> usize {
+    if members.is_joint {
+        return 0;
+    }
     let voters = || nodes.iter().filter(|node| node.voter);
     let working = voters().filter(|node| {
         matches!(node.disk, NodeDisk::Healthy | NodeDisk::Low)
@@ -175,7 +190,11 @@ mod tests {
                 disk: *disk,
                 ..ReportedNode::default()
             });
-            failure_tolerance(&nodes.collect::<Vec<_>>(), unreachable)
+            failure_tolerance(
+                &Membership::default(),
+                &nodes.collect::<Vec<_>>(),
+                unreachable,
+            )
         };
         let unreachable = UnreachableVoter {
             name: "1".to_owned(),

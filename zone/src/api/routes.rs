@@ -25,7 +25,9 @@ use torii_api_types::status::{ControlPlaneRole, Status, ZoneKind};
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_auth::tls::CertificateFiles;
-use torii_cluster::status::{failure_tolerance, raft_timing, to_node_problems};
+use torii_cluster::status::{
+    failure_tolerance, raft_timing, to_node_problems, unfinished_change_warning,
+};
 use torii_cluster::{ClusterKind, members};
 use torii_index::ProxyId;
 use torii_reconcile::ReconcileStatus;
@@ -364,6 +366,8 @@ impl StatusSource for ZoneRouteState {
                 .problems()
                 .map(|problem| problem.clone().in_zone(&zone.name)),
         );
+        let members = self.store.members().borrow().clone();
+        problems.extend(unfinished_change_warning(&members));
         let status = Status {
             gateways: objects.gateways(&zone.name),
             hostnames: Vec::new(),
@@ -378,7 +382,7 @@ impl StatusSource for ZoneRouteState {
             revision: view.revision().0,
             nodes: zone.nodes.clone(),
             raft: (!zone.nodes.is_empty()).then(|| document::RaftTiming {
-                failure_tolerance: Some(failure_tolerance(&zone.nodes, &[])),
+                failure_tolerance: Some(failure_tolerance(&members, &zone.nodes, &[])),
                 ..raft_timing(&self.store)
             }),
             zones: vec![zone],

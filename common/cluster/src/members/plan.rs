@@ -238,6 +238,7 @@ mod tests {
             leader: Some(1),
             term: 1,
             local_id: 1,
+            is_joint: false,
         }
     }
 

@@ -57,6 +57,8 @@ pub struct Membership {
     pub term: u64,
     /// ID of the local node.
     pub local_id: u64,
+    /// Whether a change of voters is unfinished. A quorum then needs a majority of the old and of the new ones.
+    pub is_joint: bool,
 }
 
 impl Membership {

@@ -147,5 +147,6 @@ fn membership_from_metrics(
         leader: leader.filter(|leader| *leader != local_id || is_leader),
         term: metrics.vote.leader_id.term,
         local_id,
+        is_joint: membership.get_joint_config().len() > 1,
     }
 }

@@ -71,6 +71,7 @@ async fn leader_detects_and_reports_inconsistent_replica() {
         leader: Some(1),
         term: 1,
         local_id: 1,
+        is_joint: false,
     };
     let (stop_tx, stop_rx) = watch::channel(StopReason::Running);
     let (inconsistent, mut inconsistent_rx) = watch::channel(Vec::new());
