@@ -75,3 +75,23 @@ tests:
             exp_annotations: {summary: A zone control plane has waited 1m 20s for its disk to finish a write}
       - {eval_time: 18m, alertname: ToriiDiskLow}
       - {eval_time: 18m, alertname: ToriiDiskStalled}
+
+  - name: alerts name the cause and the credential, once for all nodes, and a new short-lived certificate has none
+    interval: 1m
+    input_series:
+      - {series: 'torii_credential_expiration_timestamp_seconds{instance="a", kind="certificate"}', values: 576000x9}
+      - {series: 'torii_problems{instance="a", severity="warning", code="CredentialExpiring", credential="TLSSecret shop"}', values: 0x4 1x4}
+      - {series: 'torii_problems{instance="b", severity="warning", code="CredentialExpiring", credential="TLSSecret shop"}', values: 0x4 1x4}
+      - {series: 'torii_problems{instance="a", role="global", severity="error", category="controlPlane", code="NoLeader"}', values: 1x9}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: ToriiCredentialExpiringSoon}
+      - eval_time: 6m
+        alertname: ToriiCredentialExpiringSoon
+        exp_alerts:
+          - exp_labels: {severity: warning, credential: TLSSecret shop}
+            exp_annotations: {summary: 'A credential expires soon: TLSSecret shop'}
+      - eval_time: 6m
+        alertname: ToriiOutage
+        exp_alerts:
+          - exp_labels: {severity: critical, role: global, category: controlPlane, code: NoLeader}
+            exp_annotations: {summary: A global control plane reports 1 errors with the code NoLeader}

@@ -437,12 +437,13 @@ async fn template_that_removes_listeners_fails_every_check() {
         deployment.layout().zone_address(0)
     );
     let metrics = deployment.probe().get(&scrape, None).await.unwrap().body;
-    let errors = metrics.lines().find(|line| {
+    let errors = metrics.lines().filter(|line| {
         line.starts_with("torii_problems{")
             && line.contains("\"error\"")
             && line.contains("\"configuration\"")
     });
-    assert!(errors.is_some_and(|line| line.ends_with(" 3")), "{metrics}");
+    let counts = errors.map(|line| line.rsplit(' ').next().unwrap().parse::<u32>().unwrap());
+    assert_eq!(counts.sum::<u32>(), 3, "{metrics}");
 
     let delete = ["delete", "proxytemplate", "all", "--wait"];
     deployment.torii(&delete, "").await.unwrap();

@@ -34,11 +34,11 @@ groups:
         annotations:
           summary: '{{ $value }} expected proxies in zone {{ $labels.zone }} are disconnected'
       - alert: ToriiOutage
-        expr: max by (role, zone, category) (torii_problems{severity="error"}) > 0
+        expr: max by (role, zone, category, code) (torii_problems{severity="error"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: 'A {{ $labels.role }} control plane reports {{ $value }} errors of the category {{ $labels.category }}'
+          summary: 'A {{ $labels.role }} control plane reports {{ $value }} errors with the code {{ $labels.code }}'
       - alert: ToriiGatewayErrors
         expr: >-
           sum by (zone, mesh, gateway) (rate(torii_gateway_requests_total{outcome=~"server_error|failed"}[5m]))
@@ -111,11 +111,16 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'Zone {{ $labels.zone }} cannot issue certificates to its proxies'
+      # Status warns in the last fifth of a lifetime, and for at most 30 days. It does not list the certificates of nodes.
       - alert: ToriiCredentialExpiringSoon
-        expr: torii_credential_expiration_timestamp_seconds - time() < 7 * 86400
+        expr: >-
+          max by (credential) (torii_problems{code="CredentialExpiring"}) > 0
+          or max by (credential) (label_replace(
+          torii_credential_expiration_timestamp_seconds{kind="node certificate"} - time() < 7 * 86400,
+          "credential", "the node certificate of $1", "instance", "(.*)"))
         labels: {severity: warning}
         annotations:
-          summary: 'A credential ({{ $labels.kind }}) expires in {{ $value | humanizeDuration }}'
+          summary: 'A credential expires soon{{ with $labels.credential }}: {{ . }}{{ end }}'
       - alert: ToriiDiskLow
         expr: torii_store_disk_free_bytes < 512 * 1024 * 1024 and torii_store_disk_full == 0
         for: 5m
