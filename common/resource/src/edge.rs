@@ -30,7 +30,9 @@ use crate::validation::check_spec;
 use crate::violation::Violations;
 
 pub use acme::dns01::{Dns01, DnsWebhook, Rfc2136, TsigAlgorithm, dns_server};
-pub use acme::{ACME_OPTION, ACMECertificate, ACMEStatus, ExternalAccount, has_only_acme_options};
+pub use acme::{
+    ACME_OPTION, ACMECertificate, ACMEStatus, ExternalAccount, REQUEST_LABEL, has_only_acme_options,
+};
 pub use authentication::{
     ApiKeyAuthentication, AuthenticationMethod, AuthenticationPolicy, BasicAuthentication,
     ClaimHeader, CredentialSource, IssuerMetadata, IssuerRequest, JwtAuthentication, JwtProvider,

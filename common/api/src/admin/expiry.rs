@@ -13,6 +13,7 @@ use torii_auth::validity::limiting_intermediate;
 use torii_auth::{Principal, Validity};
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_resource::edge::REQUEST_LABEL;
 use torii_resource::gateway_api::{Gateway, ListenerSet, NamespacedName, SourceMeta, TLSSecret};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{ExternalService, Mesh, MeshExternalService, MeshGateway, Secret};
@@ -277,6 +278,8 @@ struct CertificateUsage {
     validity: Option<Validity>,
     /// Subject of the intermediate CA that ends `validity`, if it is not the leaf that does.
     intermediate: Option<String>,
+    /// Whether an ACMECertificate has written it.
+    is_ordered: bool,
     /// Secrets that the resource references.
     secret_refs: Vec<ResourceKey>,
     /// Set for a TLSSecret, which objects refer to by this name instead of its key.
@@ -393,6 +396,7 @@ impl CertificateUsage {
         Self {
             validity,
             intermediate,
+            is_ordered: resource.label(REQUEST_LABEL).is_some(),
             secret_refs,
             tls_secret,
             tls_secret_refs: tls_secret_refs(resource),

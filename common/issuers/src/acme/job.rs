@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use torii_proto::kuma::system::v1alpha1::Secret as SecretSpec;
+use torii_resource::edge::REQUEST_LABEL;
 use torii_resource::edge::{self, ACMECertificate, KeyRef, NameRef, credentials};
 use torii_resource::gateway_api::{NamespacedName, OpaqueSecret, SourceMeta, TLSSecret};
 use torii_resource::kinds::{Mesh, Secret};
@@ -15,10 +16,6 @@ use torii_store::{Change, View};
 use super::ca::Failure;
 use super::renewal::IssuedCertificate;
 use crate::context::{is_own, key_of, put, put_object, read, read_ca};
-
-/// Marks a Secret that the controller wrote, and may replace. The value is the
-/// [`ACMECertificate::request_id`] that its certificate was ordered for.
-const REQUEST_LABEL: &str = "acme.torii.io/request";
 
 /// Marks the Secret of a route's hostname, which no listener refers to by name.
 pub(super) const FOR_ROUTES_LABEL: &str = "acme.torii.io/for-routes";

@@ -14,6 +14,8 @@ use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 const FIRST_RETRY: Duration = Duration::from_secs(10);
 const LAST_RETRY: Duration = Duration::from_secs(3600);
+/// Stays below the five failed validations per hour that Let's Encrypt allows for a name.
+const URGENT_RETRY: Duration = Duration::from_mins(15);
 /// The number of failures from which [`retry_delay`] is longest.
 pub(super) const LONGEST_BACKOFF: u32 = 6;
 const MAX_CHAIN_BYTES: usize = 64 << 10;
@@ -82,7 +84,8 @@ impl IssuedCertificate {
         self.remaining(8)
     }
 
-    /// Returns the first time after `time` that no backoff may pass, because a decision changes.
+    /// Returns the first time after `time` that no backoff may pass, because a decision changes, or because
+    /// the certificate is about to expire or has expired.
     pub(super) fn next_deadline(&self, time: Timestamp) -> Option<Timestamp> {
         [
             self.renewal_time(None),
@@ -92,6 +95,7 @@ impl IssuedCertificate {
         .into_iter()
         .filter(|deadline| *deadline > time)
         .min()
+        .or_else(|| time.checked_add(URGENT_RETRY).ok())
     }
 
     /// Returns whether to replace the certificate with one that has only the `working` names among the
@@ -237,11 +241,13 @@ mod tests {
             let found = stored.yields_to(&names(working), &names("a b c d"), true, at(day * DAY));
             assert_eq!(found, expected, "{working} on day {day}");
         }
-        for (day, next) in [(0, Some(80)), (80, Some(96)), (96, Some(105)), (105, None)] {
-            assert_eq!(
-                stored.next_deadline(at(day * DAY)),
-                next.map(|day| at(day * DAY))
-            );
+        for (day, next) in [
+            (0, 80 * DAY),
+            (80, 96 * DAY),
+            (96, 105 * DAY),
+            (130, 130 * DAY + 900),
+        ] {
+            assert_eq!(stored.next_deadline(at(day * DAY)), Some(at(next)));
         }
     }
 

@@ -20,6 +20,9 @@ use dns01::Dns01;
 /// The TLS option of a listener that orders its certificate. The value is a directory, as in
 /// [`ACMECertificate::directory`]. Setting it accepts the terms of that CA.
 pub const ACME_OPTION: &str = "torii.io/acme";
+/// Marks a Secret that the ACME controller wrote, and may replace. The value is the
+/// [`ACMECertificate::request_id`] that its certificate was ordered for.
+pub const REQUEST_LABEL: &str = "acme.torii.io/request";
 /// Sets [`ACMECertificate::contact`].
 const CONTACT_OPTION: &str = "torii.io/acme-contact";
 /// Sets [`ACMECertificate::route_hostnames`], separated by commas.

@@ -192,6 +192,9 @@ impl Certificates {
                 (_, Some(subject)) => format!(
                     "this is the intermediate CA {subject:?}, not the leaf. Replace it in the chain"
                 ),
+                (_, None) if usage.is_ordered => {
+                    "`torii get acmecertificates` says why it is not renewed. An edit of the ACMECertificate tries again at once".to_owned()
+                }
                 (_, None) => "replace it with a new certificate".to_owned(),
             },
         })
