@@ -2,6 +2,7 @@
 //! role of a node, forwarding to the leader, and the files and settings that all nodes share.
 
 pub(crate) mod forward;
+mod handover;
 pub(crate) mod identity;
 pub(crate) mod role;
 pub(crate) mod routing;

@@ -33,7 +33,7 @@ use tokio_util::task::TaskTracker;
 use torii_api::ServerInfo;
 use torii_api_types::hosts::HostProblem;
 use torii_api_types::status::ProblemCode;
-use torii_auth::{TrustBundle, Validity};
+use torii_auth::Validity;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_kds::receiver::InvalidResource;
 use torii_resource::{KindName, ResourceKey, kinds};
@@ -51,6 +51,7 @@ use crate::proxies::attestation::AttestationTokens;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::rejections::RejectedProxies;
 use crate::storage::replica;
+pub(crate) use connect::reaches_global;
 use ingest::PendingFenceState;
 use liveness::{Liveness, SilenceLimits};
 
@@ -160,9 +161,14 @@ impl KdsClientStatus {
             let reason = skew.reason("the global control plane");
             problem(ProblemCode::ClockSkew, &zone, Severity::Warning, "", reason)
         });
-        let key = zone.clone();
         let of_host = self.host_problems.iter().map(move |found| {
-            problem(found.code.clone(), &key, Severity::Error, "", &found.reason)
+            problem(
+                found.code.clone(),
+                &zone,
+                Severity::Error,
+                "",
+                &found.reason,
+            )
         });
         let conflicts = self.conflicts.iter().map(|rejected| {
             let (mesh, name) = rejected
@@ -283,7 +289,7 @@ impl KdsClient {
         // Status shows the expiry even if the global is unreachable. The streams report a bad file.
         let _ = connect::load_token(self).await;
         let liveness = Liveness::default();
-        let trust_bundle = self.trust_bundle();
+        let trust_bundle = connect::trust_bundle(&self.store);
         let channel = connect::open_channel(&self.config, &trust_bundle, address, &liveness);
         let channel = match channel.await {
             Ok(channel) => channel,
@@ -335,17 +341,6 @@ impl KdsClient {
             never = renewing => match never {},
             never = serving_queries => match never {},
         }
-    }
-
-    /// Returns the trust bundle synced from the global. Empty until its first CA rotation.
-    fn trust_bundle(&self) -> TrustBundle {
-        let key = ResourceKey::of::<kinds::Config>("", kinds::TRUST_BUNDLE_CONFIG);
-        let view = self.store.view();
-        let config = view
-            .get(&key)
-            .and_then(|resource| resource.decode::<kinds::Config>().ok());
-        let bundle = config.and_then(|config| serde_json::from_str(&config.config).ok());
-        bundle.unwrap_or_default()
     }
 
     /// Waits until the initial sync is stored.

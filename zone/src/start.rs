@@ -378,6 +378,14 @@ impl Components {
         tasks.spawn_loop("postponed certificates", release);
         if is_leader {
             tasks.spawn_loop("global", kds_client.clone().run(stop));
+            if let Some(cluster) = &node.cluster {
+                let status = kds_client.status.subscribe();
+                let is_connected = move || !status.borrow().connected_to.is_empty();
+                tasks.spawn_loop(
+                    "handover",
+                    cluster.report_cut_off(store.clone(), is_connected),
+                );
+            }
             tasks.spawn_loop("rollouts", rollouts.run());
             tasks.spawn_loop(
                 "expected proxies",

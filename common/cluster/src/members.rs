@@ -111,6 +111,18 @@ impl Members {
             .collect()
     }
 
+    /// Asks the leader to hand over to this node.
+    ///
+    /// # Errors
+    /// Fails if there is no leader, or this node cannot lead.
+    pub async fn take_leadership(&self) -> Result<(), impl std::error::Error + use<>> {
+        let request = rpc::MemberRequest::TransferLeader {
+            name: self.name().to_owned(),
+            by: Some(format!("node {}", self.name())),
+        };
+        self.send_to_leader(request).await.map(drop)
+    }
+
     /// Returns the name of the CA that issued this node's certificate.
     pub fn issuer(&self) -> String {
         self.certificate.info().issuer.clone()

@@ -26,6 +26,10 @@ use torii_auth::tls::{
 };
 use torii_auth::token::{self, TokenFileError};
 use torii_auth::{TrustBundle, Validity};
+use torii_resource::{ResourceKey, kinds};
+use torii_store::Store;
+
+use super::global_nodes;
 use torii_kds::kuma::{self, InvalidKdsHeader, ZoneInstanceId};
 
 use super::liveness::{Liveness, ObservedSocket};
@@ -76,6 +80,31 @@ pub(super) enum ConnectError {
     /// A value is not valid in a header.
     #[error(transparent)]
     Header(#[from] InvalidKdsHeader),
+}
+
+/// Returns the trust bundle synced from the global. Empty until its first CA rotation.
+pub(super) fn trust_bundle(store: &Store) -> TrustBundle {
+    let key = ResourceKey::of::<kinds::Config>("", kinds::TRUST_BUNDLE_CONFIG);
+    let view = store.view();
+    let config = view
+        .get(&key)
+        .and_then(|resource| resource.decode::<kinds::Config>().ok());
+    let bundle = config.and_then(|config| serde_json::from_str(&config.config).ok());
+    bundle.unwrap_or_default()
+}
+
+/// Returns whether this node can connect to any global node, or the zone has none. It opens no stream.
+pub(crate) async fn reaches_global(config: &ZoneConfig, store: &Store) -> bool {
+    let (bundle, liveness) = (trust_bundle(store), Liveness::default());
+    let nodes = global_nodes::all(config).await;
+    let attempts = nodes.iter().map(|node| {
+        tokio::time::timeout(
+            CONNECT_TIMEOUT,
+            open_channel(config, &bundle, node, &liveness),
+        )
+    });
+    let results = futures::future::join_all(attempts).await;
+    nodes.is_empty() || results.iter().any(|result| matches!(result, Ok(Ok(_))))
 }
 
 /// Connects to a global. Only connecting has a timeout; calls on the connection have none

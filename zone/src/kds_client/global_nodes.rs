@@ -20,11 +20,12 @@ pub(super) async fn save(config: &ZoneConfig, nodes: &[String]) {
     }
 }
 
-/// Returns the node for a connection attempt. The first one depends on the zone name, which spreads
-/// zones across nodes.
-pub(super) async fn pick(config: &ZoneConfig, attempt: usize) -> Option<GlobalAddress> {
+/// Returns the configured nodes, and then the reported ones.
+pub(super) async fn all(config: &ZoneConfig) -> Vec<GlobalAddress> {
     let mut nodes = config.globals.clone();
-    let port = nodes.first()?.port;
+    let Some(port) = nodes.first().map(|first| first.port) else {
+        return nodes;
+    };
     if config.discover_global_nodes {
         // The file is missing until the first connection.
         let saved = tokio::fs::read_to_string(config.data_dir.join(FILE)).await;
@@ -36,8 +37,15 @@ pub(super) async fn pick(config: &ZoneConfig, attempt: usize) -> Option<GlobalAd
             }
         }
     }
+    nodes
+}
+
+/// Returns the node for a connection attempt. The first one depends on the zone name, which spreads
+/// zones across nodes.
+pub(super) async fn pick(config: &ZoneConfig, attempt: usize) -> Option<GlobalAddress> {
+    let mut nodes = all(config).await;
     let name = config.name.bytes();
     let first = name.fold(0, |sum, byte| (sum * 31 + usize::from(byte)) % 65_521);
-    let index = (first + attempt) % nodes.len();
+    let index = (first + attempt).checked_rem(nodes.len())?;
     Some(nodes.swap_remove(index))
 }

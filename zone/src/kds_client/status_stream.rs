@@ -191,7 +191,7 @@ fn base_report(
             )
         })
         .unwrap_or_default();
-    let trust_bundle = kds.trust_bundle();
+    let trust_bundle = connect::trust_bundle(&kds.store);
     let trust_bundle = if trust_bundle.trusted.is_empty() {
         String::new()
     } else {

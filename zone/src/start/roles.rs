@@ -102,6 +102,7 @@ fn follow(
 ) -> ZoneRouters {
     let store = cluster.members.store().clone();
     let zone = &node.config.name;
+    tasks.spawn_loop("handover", cluster.replace_cut_off_leader());
     let api = Api::new(
         store.clone(),
         Mode::Zone(zone.clone()),

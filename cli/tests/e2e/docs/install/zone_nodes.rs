@@ -94,7 +94,14 @@ async fn measure_lost_zone_writes() {
             "touch stop; until [ -e stopped ]; do sleep 0.1; done",
         )
         .await;
-    leader(&hosts).await;
+    // Only the leader connects to the global control plane.
+    let (_, cut_off) = NODES[leader(&hosts).await];
+    hosts.run(cut_off, &PARTITION.replace("5696", "5685")).await;
+    let reaches_zone =
+        "echo '{type: Secret, mesh: default, name: from-global, data: YQ==}' | torii apply -f -
+        until torii get secret from-global --context east; do sleep 0.5; done";
+    hosts.run("workstation", reaches_zone).await;
+    assert_ne!(NODES[leader(&hosts).await].1, cut_off);
 
     let mut lost = Vec::new();
     for (file, list) in [
