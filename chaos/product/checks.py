@@ -95,7 +95,7 @@ def changes_take_effect(session):
         last = session.traffic.clients[flow].results[-1]
         session.report("change-not-served", f"expected version {state.versions[team].stored}, got {last.version}, {last}", flow)
         restrictions_are_enforced(session, team, proxy)
-    outdated_is_red(session, lambda: behind(set(session.deployment.proxies) - state.down - unknown_to_zone(session)))
+    outdated_is_red(session, lambda: behind(set(session.deployment.proxies) - state.down))
     for proxy in session.deployment.proxies:
         for owner in [] if behind([proxy]) else [PLATFORM, *teams]:
             drop_old_versions(session, owner, proxy)
@@ -110,17 +110,6 @@ def restrictions_are_enforced(session, team, proxy):
             expectation = oracle.refusal(flow, [versions[team].current], [versions[PLATFORM].current])
             if expectation and not expectation.is_met(result := session.traffic.send(flow, expectation.revoked_key)):
                 session.report("not-enforced", f"got {result}", flow)
-
-
-def unknown_to_zone(session):
-    """Returns the proxies that deregistered and were cut off. A zone cannot tell them from stopped ones (SECURITY.md)."""
-    stopped, cut_off = set(), set()
-    for verb, *arguments in map(str.split, session.episode):
-        if verb in ("stop", "upgrade") and arguments[0] in session.deployment.services:
-            stopped.update(session.deployment.services[arguments[0]].parts)
-        elif verb == "partition":
-            cut_off.add(arguments[0])
-    return stopped & cut_off
 
 
 def outdated_is_red(session, behind):
@@ -166,7 +155,7 @@ def is_green(read):
 
 def failing_proxies(session, client, team, route):
     """Returns the proxies at which most recent requests of a route fail, if those are most of its proxies."""
-    # A proxy that was stopped on purpose is no longer part of the gateway.
+    # The routes are not to blame for a proxy that was stopped.
     proxies = [proxy for proxy in session.deployment.proxies if ("stop", proxy) not in session.faults]
     failing = []
     for proxy in proxies:

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use torii_ads::{ProxyStatus, ProxyStatusTable};
+use torii_ads::{DisconnectReason, ProxyStatus, ProxyStatusTable};
 use torii_api_types::gateway_api::{GatewayDeployment, StatusMap};
 use torii_index::ProxyId;
 use torii_resource::gateway_api::{GATEWAY_TAG, MESH_GROUP, NamespacedName};
@@ -29,6 +29,7 @@ use torii_store::{Error, Proposal, Store, View};
 
 use crate::engine::EngineHandle;
 use crate::engine::snapshot_cache::SnapshotCache;
+use crate::storage::replica;
 use certificates::CertificateChecker;
 use conditions::GatewayProxies;
 pub(crate) use objects::ObjectStatuses;
@@ -242,11 +243,16 @@ impl GatewayApiStatus {
             for error in engine_status.withheld.get(id).into_iter().flatten() {
                 proxies.add_withheld(error);
             }
+            let status = local_status(&self.status_table, &self.snapshots, id, revision);
+            let has_stopped = match &status {
+                Some(status) => status.disconnect_reason == Some(DisconnectReason::Stopped),
+                None => replica::is_unready(view, id),
+            };
             // On Kubernetes, clients connect to the Service and not to the pods.
-            if state.deployments.is_none() {
+            if state.deployments.is_none() && !has_stopped {
                 proxies.add_address(address);
             }
-            match local_status(&self.status_table, &self.snapshots, id, revision) {
+            match status {
                 Some(status) if status.connected => proxies.add_connected(id, status),
                 None if Instant::now() < self.reconnect_deadline => proxies.add_reconnecting(),
                 _ => {}

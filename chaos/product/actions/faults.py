@@ -96,11 +96,7 @@ def kill(session, part):
 def stop(session, part):
     """Stops the service that runs a part, as an operator does."""
     service = service_of(session, part)
-    is_calm = session.is_calm
     disable(session, "stop", [service], list(service.parts))
-    if is_calm and part == "replica":
-        # It deregisters, and its zone has another proxy.
-        checks.all_turn_green(session, {"/torii/status": session.surfaces.problems})
 
 
 @action()

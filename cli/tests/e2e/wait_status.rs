@@ -115,17 +115,36 @@ async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
-async fn gracefully_stopped_gateway_is_not_expected() {
+async fn stopped_gateway_is_expected_unless_it_deletes_its_saved_configuration() {
     let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
-    deployment.gateway("west").unwrap().stop().await;
+    let [east, west] = ["east", "west"].map(|zone| deployment.gateway(zone).unwrap());
+    // D19: it starts from disk, and cannot reach its zone.
+    west.stop().await;
+    west.set_variable("TORII_DP_DEREGISTER_ON_STOP", Some("true"));
+    west.set_flag("--cp-address", "https://127.0.0.1:1");
+    west.start().await.unwrap();
+    wait_for_status(&deployment, "Envoy was stopped").await;
+    let stderr = expect_exit_code(3, apply_kuma_change(&deployment, "zero", "5s").await);
+    assert!(stderr.contains("gateway-west"), "{stderr}");
+    expect_exit_code(3, check_status(&deployment).await);
+
+    let address = format!("https://{}:5678", deployment.layout().zone_address(1));
+    west.set_flag("--cp-address", &address);
+    east.set_variable("TORII_DP_DEREGISTER_ON_STOP", Some("true"));
+    for gateway in [east, west] {
+        gateway.restart().await.unwrap();
+    }
+    apply_kuma_change(&deployment, "ready", "60s")
+        .await
+        .unwrap();
+    west.stop().await;
     let output = apply_kuma_change(&deployment, "one", "60s").await.unwrap();
     assert!(!output.contains("gateway-west"), "{output}");
     check_status(&deployment).await.unwrap();
-    deployment.gateway("east").unwrap().stop().await;
-    // The zone deregisters the gateway after a delay.
+    east.stop().await;
     wait_for_status(&deployment, "no gateway serves").await;
     let stderr = expect_exit_code(3, apply_kuma_change(&deployment, "two", "5s").await);
     assert!(stderr.contains("no gateway serves"), "{stderr}");
@@ -336,6 +355,8 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
     expect_exit_code(3, check_status(&deployment).await);
 
     second.stop().await;
+    let delete = ["delete", "dataplane", "gateway-other"];
+    deployment.torii_in("east", &delete, "").await.unwrap();
     let delete = ["delete", "-f", "-"];
     deployment.torii(&delete, &resources).await.unwrap();
     wait_until("status --check succeeds", DEADLINE, || async {

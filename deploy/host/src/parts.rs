@@ -165,7 +165,7 @@ impl Wanted {
                 "--dataplane-var=advertised={}",
                 given.unwrap_or(self.address)
             ),
-            // A process of an earlier start may not have deregistered.
+            // The zone may not have noticed that the process of an earlier start has ended.
             "--replace".to_owned(),
             path_flag(dir, "ca-cert-file", "zone/ca.crt"),
             path_flag(dir, "dataplane-file", &proxy.file(DATAPLANE_FILE)),

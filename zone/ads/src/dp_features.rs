@@ -50,19 +50,32 @@ const MAX_STEM_LEN: usize = 98;
 /// Returns the version of `torii dp run`, or `kuma-dp VERSION`. Empty if it is missing or invalid.
 pub(crate) fn agent_version(metadata: Option<&Struct>) -> String {
     const MAX_BYTES: usize = 64;
-    let text = |name| {
-        metadata.map_or("", |metadata| {
-            text_field(metadata, &["version", "kumaDp", name])
-        })
-    };
-    let version = text("version");
+    let version = metadata.map_or("", |metadata| {
+        text_field(metadata, &["version", "kumaDp", "version"])
+    });
     let is_valid = (1..=MAX_BYTES).contains(&version.len())
         && version.bytes().all(|byte| byte.is_ascii_graphic());
-    match text("gitCommit") {
-        _ if !is_valid => String::new(),
-        TORII_COMMIT => version.to_owned(),
-        _ => format!("kuma-dp {version}"),
+    if !is_valid {
+        String::new()
+    } else if is_torii_agent(metadata) {
+        version.to_owned()
+    } else {
+        format!("kuma-dp {version}")
     }
+}
+
+/// Returns whether `torii dp run` runs the proxy.
+pub(crate) fn is_torii_agent(metadata: Option<&Struct>) -> bool {
+    metadata.is_some_and(|metadata| {
+        text_field(metadata, &["version", "kumaDp", "gitCommit"]) == TORII_COMMIT
+    })
+}
+
+/// Returns whether the agent keeps its saved configuration when it stops.
+pub(crate) fn keeps_config(metadata: Option<&Struct>) -> bool {
+    metadata.is_some_and(|metadata| {
+        text_field(metadata, &["dynamicMetadata", "torii.keepsConfig"]) == "true"
+    })
 }
 
 /// Returns the agent features advertised in the node metadata.

@@ -318,7 +318,11 @@ impl<A: Admission> Shared<A> {
         }
         tracing::info!(proxy = %key, envoy = %untrusted(&first.envoy_version), protocol = ?W::VARIANT, "xDS stream opened");
         let reporter = self.status_table.open(key, first.envoy_version);
-        reporter.set_agent_version(dp_features::agent_version(first.metadata.as_ref()));
+        let metadata = first.metadata.as_ref();
+        reporter.set_agent(
+            dp_features::agent_version(metadata),
+            dp_features::keeps_config(metadata),
+        );
         let driver = StreamDriver::<W> {
             inbound,
             peer,

@@ -38,6 +38,8 @@ pub struct ProxyStatus {
     pub envoy_version: String,
     /// Version of `torii dp run`, or `kuma-dp VERSION`. Empty if not reported.
     pub agent_version: String,
+    /// Whether the proxy can start again without its zone after it has stopped.
+    pub keeps_config: bool,
     /// Whether an ACK is several seconds overdue.
     pub unresponsive: bool,
     /// What Envoy waits for, if it has been pending for too long without progress.
@@ -326,9 +328,12 @@ impl ProxyReporter {
         self.modify(|status| status.disconnect_reason = Some(reason));
     }
 
-    /// Records the version of the proxy's agent.
-    pub(crate) fn set_agent_version(&self, version: String) {
-        self.modify(|status| status.agent_version = version);
+    /// Records the version of the proxy's agent, and whether it keeps its saved configuration.
+    pub fn set_agent(&self, version: String, keeps_config: bool) {
+        self.modify(|status| {
+            status.agent_version = version;
+            status.keeps_config = keeps_config;
+        });
     }
 
     /// Records that Envoy has responded to a whole configuration.

@@ -135,6 +135,20 @@ pub struct AgentFlags {
     )]
     pub(crate) start_from_saved: bool,
 
+    /// At a graceful stop, remove the proxy from its zone and delete its saved configuration. Without
+    /// this, status lists a stopped proxy until you delete it. Set it where instances come and go
+    #[arg(
+        long,
+        env = "TORII_DP_DEREGISTER_ON_STOP",
+        value_name = "BOOL",
+        action = clap::ArgAction::Set,
+        num_args = 0..=1,
+        require_equals = true,
+        default_value_t = false,
+        default_missing_value = "true"
+    )]
+    pub(crate) deregister_on_stop: bool,
+
     /// Memory for this process and Envoy, in MiB. Near the limit, a gateway, ingress or egress sheds
     /// load. 0 sets no limit [default: the limit of the cgroup, or the host's memory]
     #[arg(long, value_name = "MIB", env = "TORII_DP_MEMORY_LIMIT")]

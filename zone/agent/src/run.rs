@@ -206,6 +206,10 @@ impl AgentFlags {
             let metadata = &mut request.dynamic_metadata;
             metadata.insert("torii.replace".to_owned(), now);
         }
+        if !self.deregister_on_stop {
+            let metadata = &mut request.dynamic_metadata;
+            metadata.insert("torii.keepsConfig".to_owned(), "true".to_owned());
+        }
         if !self.extra_listen_address.is_empty() {
             let addresses: Vec<_> = self
                 .extra_listen_address
@@ -377,6 +381,7 @@ impl AgentFlags {
                     admin: EnvoyAdmin::new(&admin),
                     threads: self.envoy_options().threads(),
                 },
+                deregisters: self.deregister_on_stop,
                 drain_time: self.drain_time.0,
                 min_drain_time: self.min_drain_time.0,
                 stop_timeout: self.stop_timeout.0,

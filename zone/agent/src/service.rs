@@ -249,7 +249,7 @@ impl Service {
         );
         notify(NotifyState::Stopping);
         if self.reload.is_some() {
-            // The successor may have the proxy's name already, and must then deregister it.
+            // The successor may have the proxy's name already, and must then tell the zone that it stops.
             self.send(self.last_generation, Command::Drain);
         }
         self.fail_reload("the proxy is stopping");

@@ -32,6 +32,8 @@ pub(crate) struct ShutdownPlan {
     pub(crate) admin: EnvoyAdmin,
     /// Envoy's ports, which a successor shares.
     pub(crate) ports: PortSteering,
+    /// Whether the zone forgets the proxy when it stops.
+    pub(crate) deregisters: bool,
     /// Maximum time to drain in-flight requests.
     pub(crate) drain_time: Duration,
     /// Minimum time to keep accepting connections.
@@ -127,6 +129,9 @@ impl ShutdownPlan {
             self.xds_proxy.hand_over();
         } else {
             self.xds_proxy.shut_down();
+            if self.deregisters {
+                self.xds_proxy.cache().record_deregistration();
+            }
             if let Some(local_services) = &self.local_services {
                 local_services.withdraw();
             }
@@ -223,6 +228,7 @@ mod tests {
         let socket = dir.path().join("zone.sock");
         let admin = EnvoyAdmin::new(&admin);
         let shutdown = ShutdownPlan {
+            deregisters: false,
             xds_proxy: XdsProxy::open(
                 &socket,
                 &zone,

@@ -37,7 +37,7 @@ pub(crate) enum Command {
     ReopenLogs,
     /// Leave the ports and the proxy's name to another worker, finish the open requests and exit.
     HandOver,
-    /// Deregister, drain and exit. After `HandOver`, exit within the drain time.
+    /// Tell the zone, drain and exit. After `HandOver`, exit within the drain time.
     Drain,
     /// Exit at once.
     Kill,

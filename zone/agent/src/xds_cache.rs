@@ -70,6 +70,8 @@ pub(crate) struct XdsCache {
     written: Arc<tokio::sync::Mutex<Written>>,
     /// Whether the file still belongs to the running predecessor.
     is_suspended: AtomicBool,
+    /// Whether the zone has forgotten the proxy.
+    is_deregistered: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -285,6 +287,11 @@ impl XdsCache {
         self.changed.notify_one();
     }
 
+    /// Makes the next save delete the file. Status would not show a proxy that starts from it.
+    pub(crate) fn record_deregistration(&self) {
+        self.is_deregistered.store(true, Ordering::Relaxed);
+    }
+
     /// Keeps the file up to date. `cipher` returns the cipher of the current token file.
     pub(crate) async fn run(&self, cipher: impl Fn() -> TokenCipher) {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
@@ -340,7 +347,7 @@ impl XdsCache {
         if self.is_suspended.load(Ordering::Relaxed) {
             return;
         }
-        if self.lock().lacks_stable_version() {
+        if self.lock().lacks_stable_version() || self.is_deregistered.load(Ordering::Relaxed) {
             // The file may miss later writes, and so allow what they deny.
             written.content = None;
             let _ = tokio::task::spawn_blocking(move || state_dir.remove(StateFile::Config)).await;

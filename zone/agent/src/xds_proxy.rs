@@ -203,7 +203,7 @@ impl XdsProxy {
     }
 
     /// Leaves the proxy's name and files to another process. The streams are reset, because a
-    /// graceful close would deregister the proxy.
+    /// graceful close would tell the zone that the proxy has stopped.
     pub(crate) fn hand_over(&self) {
         self.set_paused(true);
         lock(&self.tasks).abort_all();
@@ -229,7 +229,7 @@ impl XdsProxy {
         ZoneChannel(Arc::clone(&self.forwarder))
     }
 
-    /// Closes the streams gracefully, which makes the zone deregister the proxy, and rejects new
+    /// Closes the streams gracefully, which tells the zone that the proxy stops, and rejects new
     /// ones. Envoy keeps its current configuration.
     pub(crate) fn shut_down(&self) {
         self.shutdown.cancel();

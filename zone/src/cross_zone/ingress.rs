@@ -109,8 +109,8 @@ pub(crate) fn preserve_advertised(submitted: &mut ParsedResource, stored: Option
     submitted.spec = spec.encode_to_vec().into();
 }
 
-/// Returns the proposal that stops routing to a revoked ingress, or `None` if that is already
-/// done or the ingress did not self-register.
+/// Returns the proposal that stops routing to a stopped or revoked ingress, or `None` if that is
+/// already done or the ingress did not self-register.
 pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
     let metadata_key = replica::registration_key(id);
     let mut submitted = SubmittedDataplane::from_bytes(view.metadata_value(&metadata_key)?);

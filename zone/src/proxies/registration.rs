@@ -18,7 +18,7 @@ pub(crate) struct SubmittedDataplane {
     pub(crate) replace_unix_ms: u64,
     /// Hash of the Dataplane. Empty if unknown.
     hash: String,
-    /// Inbound ports that were marked not ready when the proxy's access was revoked.
+    /// Inbound ports that were marked not ready when the proxy stopped or its access was revoked.
     pub(crate) unready_ports: Vec<u32>,
 }
 

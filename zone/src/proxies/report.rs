@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_ads::ProxyStatus;
+use torii_ads::{DisconnectReason, ProxyStatus};
 use torii_auth::Principal;
 use torii_index::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
@@ -136,8 +136,13 @@ fn not_serving_reason(expected: &ExpectedProxy, proxy_type: ProxyType) -> String
             .to_owned();
     };
     if !status.connected {
-        let disconnect_reason = status.disconnect_reason.as_ref();
-        return disconnect_reason.map_or_else(|| "not connected".to_owned(), ToString::to_string);
+        return match &status.disconnect_reason {
+            None => "not connected".to_owned(),
+            Some(reason @ DisconnectReason::Stopped) if status.keeps_config => format!(
+                "{reason}, and may have started again from its saved configuration. If it will not return, delete it in its zone"
+            ),
+            Some(reason) => reason.to_string(),
+        };
     }
     if status.unresponsive {
         return "Envoy has not responded for several seconds".to_owned();

@@ -2,7 +2,7 @@
 //! (decision 009). The resource is kept, so that status reports the proxy as disconnected.
 //!
 //! A proxy whose connection is lost gets a label, and stays an endpoint behind the connected ones.
-//! The inbounds of a proxy whose access was revoked are marked not ready.
+//! The inbounds of a proxy that has stopped or whose access was revoked are marked not ready.
 
 use prost::Message as _;
 use torii_api::resources::system_change;
@@ -33,10 +33,19 @@ pub(crate) fn mark_lost(view: &View, id: &ProxyId) -> Option<Proposal> {
     if !is_in_use || id.is_egress() {
         return None;
     }
-    let mut lost = (**stored).clone();
-    ProxyConnection::Lost.write_to(&mut lost.labels);
+    set_connection(view, id, ProxyConnection::Lost)
+}
+
+/// Returns the proposal that labels a proxy's resource, or `None` if it has that label.
+fn set_connection(view: &View, id: &ProxyId, connection: ProxyConnection) -> Option<Proposal> {
+    let stored = view.get(&id.key())?;
+    if ProxyConnection::of(&stored.labels) == connection {
+        return None;
+    }
+    let mut labeled = (**stored).clone();
+    connection.write_to(&mut labeled.labels);
     Some(Proposal {
-        changes: vec![system_change::copy(lost, Some(stored))?],
+        changes: vec![system_change::copy(labeled, Some(stored))?],
         ..Proposal::default()
     })
 }
@@ -48,9 +57,7 @@ pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
         return ingress::mark_unready(view, id);
     }
     if id.is_egress() {
-        // Proxies detect a failed egress themselves, and have no alternative if it was the only
-        // one.
-        return None;
+        return set_connection(view, id, ProxyConnection::Closed);
     }
     update_dataplane(view, id, |submitted, networking, _| {
         disable_inbounds(submitted, networking)
@@ -63,7 +70,7 @@ pub(crate) fn mark_ready(view: &View, id: &ProxyId) -> Option<Proposal> {
         return ingress::mark_ready(view, id);
     }
     if id.is_egress() {
-        return None;
+        return set_connection(view, id, ProxyConnection::Connected);
     }
     update_dataplane(view, id, |submitted, networking, labels| {
         let was_lost = ProxyConnection::of(labels) != ProxyConnection::Connected;

@@ -1,16 +1,18 @@
 //! Deregisters disconnected proxies.
 //!
-//! After a graceful shutdown, a self-registered Dataplane is deleted. After a lost connection, it
-//! is put behind the connected endpoints, and after a revocation it is marked not ready. It is then
-//! reported as disconnected until the proxy reconnects or an operator deletes it. Operator-created
-//! Dataplanes are left unchanged. If most proxies disconnect together, the control plane itself is
-//! probably partitioned, so their grace period is extended (decision 009).
+//! After a graceful shutdown, a self-registered Dataplane is deleted, unless its proxy can start again
+//! from disk. Then, and after a revocation, it is marked not ready. After a lost connection, it is put
+//! behind the connected endpoints. It is reported as disconnected until the proxy reconnects or an
+//! operator deletes it. Operator-created Dataplanes are left unchanged.
+//!
+//! If most proxies disconnect together, the control plane itself is probably partitioned, so their
+//! grace period is extended (decision 009).
 
 use std::cell::LazyCell;
 
 use jiff::Timestamp;
 
-use torii_ads::{DisconnectReason, ProxyStatusTable};
+use torii_ads::{DisconnectReason, ProxyStatus, ProxyStatusTable};
 use torii_api::resources::system_change;
 use torii_index::{ProxyConnection, ProxyId};
 use torii_reconcile::{ReconcilePlan, Reconciler};
@@ -46,21 +48,19 @@ impl Reconciler for DeregistrationReconciler {
         let counts =
             LazyCell::new(|| (self.disconnects.count(is_connected), self.snapshots.count()));
         for id in &expired.proxies {
-            let status = self.status_table.get(id);
-            let reason = status.and_then(|status| status.disconnect_reason);
-            let stopped = reason == Some(DisconnectReason::Stopped);
+            let status = self.status_table.get(id).unwrap_or_default();
+            let stopped = status.disconnect_reason == Some(DisconnectReason::Stopped);
             if !stopped && self.disconnects.extend_grace_period(id, counts.0, counts.1) {
                 continue;
             }
-            if let Some(deregistration) = deregister(view, id, reason.as_ref()) {
+            if let Some(deregistration) = deregister(view, id, &status) {
                 proposal.changes.extend(deregistration.changes);
                 proposal.metadata.extend(deregistration.metadata);
                 continue;
             }
             if view.get(&id.key()).is_none() {
                 self.status_table.remove(id);
-            }
-            if !stopped {
+            } else {
                 self.engine.sync_disconnected(id.clone());
             }
             self.disconnects.end(id);
@@ -84,7 +84,8 @@ impl Reconciler for DeregistrationReconciler {
 
 /// Returns the proposal that deregisters a disconnected proxy, or `None` if there is nothing left
 /// to do.
-fn deregister(view: &View, id: &ProxyId, reason: Option<&DisconnectReason>) -> Option<Proposal> {
+fn deregister(view: &View, id: &ProxyId, status: &ProxyStatus) -> Option<Proposal> {
+    let reason = status.disconnect_reason.as_ref();
     let stopped = reason == Some(&DisconnectReason::Stopped);
     let is_lost = !stopped && !matches!(reason, Some(DisconnectReason::Revoked(_)));
     let metadata_key = replica::registration_key(id);
@@ -116,7 +117,8 @@ fn deregister(view: &View, id: &ProxyId, reason: Option<&DisconnectReason>) -> O
     if is_lost && stored.is_some() {
         return unready::mark_lost(view, id);
     }
-    if !stopped && stored.is_some() {
+    // One that starts from disk while it is cut off serves an old configuration, and status must say so.
+    if (!stopped || status.keeps_config) && stored.is_some() {
         return unready::mark_unready(view, id);
     }
     // Delete the Dataplane and its registration metadata atomically.

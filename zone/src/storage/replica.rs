@@ -61,7 +61,7 @@ pub(crate) fn registered(view: &View) -> impl Iterator<Item = ProxyId> {
     entries.map_while(|(name, _)| parse_registration_key(name))
 }
 
-/// Returns the proxies that are marked not ready because their access was revoked.
+/// Returns the proxies that are marked not ready because they stopped or their access was revoked.
 pub(crate) fn unready_proxies(view: &View) -> impl Iterator<Item = ProxyId> {
     let entries = view
         .metadata_from(REGISTERED_PREFIX)
@@ -74,7 +74,7 @@ pub(crate) fn unready_proxies(view: &View) -> impl Iterator<Item = ProxyId> {
     unready.map(|(id, _)| id)
 }
 
-/// Returns whether a proxy is marked not ready because its access was revoked.
+/// Returns whether a proxy is marked not ready because it stopped or its access was revoked.
 pub(crate) fn is_unready(view: &View, id: &ProxyId) -> bool {
     let value = view.metadata_value(&registration_key(id));
     value.is_some_and(|value| {

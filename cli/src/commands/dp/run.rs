@@ -18,9 +18,8 @@ The file contains one of these resources. {{ name }} is replaced with the value 
   ZoneIngress  accepts traffic from other zones; token: torii generate zone-token --scope ingress
   ZoneEgress   carries outbound traffic for meshes with routing.zoneEgress; token: torii generate zone-token --scope egress
 
-Envoy logs to standard error. On SIGTERM or SIGINT, the proxy deregisters from its zone, drains in-flight requests and
-exits. A second signal stops it immediately. The exit code is Envoy's. SIGUSR1 reopens the access logs, and SIGHUP
-is like `torii dp reload`.
+Envoy logs to standard error. On SIGTERM or SIGINT, the proxy drains in-flight requests and exits. A second signal
+stops it immediately. The exit code is Envoy's. SIGUSR1 reopens the access logs, and SIGHUP is like `torii dp reload`.
 
 If the zone is not available, the proxy starts from the last configuration that Envoy accepted, which is in --state-dir.
 It renews its token at the zone.

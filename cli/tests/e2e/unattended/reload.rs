@@ -128,9 +128,9 @@ async fn reload_refuses_no_connection_and_failed_one_changes_nothing() {
     wait_for_output(&deployment, &["status", "--check"], "gateway-east").await;
     rotate_log(&deployment, &pid).await;
 
-    // The last worker deregisters the gateway, as the first one would.
+    // The last worker tells the zone that it stops, as the first one would.
     gateway.stop().await;
-    wait_for_output(&deployment, &["status"], "no proxy of Gateway").await;
+    wait_for_output(&deployment, &["status"], "Envoy was stopped").await;
     deployment.stop().await;
 }
 

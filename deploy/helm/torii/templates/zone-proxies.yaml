@@ -74,6 +74,7 @@ spec:
             - --dataplane-token-file=/var/run/secrets/torii.io/token/token
             - --state-dir=/tmp/state
             - {{ printf "--dataplane=%s" (toJson $resource) | quote }}
+            - --deregister-on-stop
             - --readiness-address=$(INSTANCE_IP):9902
             - --drain-time={{ $proxy.drainTime }}
           env:

@@ -193,8 +193,8 @@ impl Index {
         } else if let Some(before) = before {
             affected.mark_removed(before.proxy.id.clone());
         }
-        let addresses = self.egresses.values().map(|egress| egress.listener.clone());
-        let mut egresses: Vec<Egress> = addresses.collect();
+        let open = self.egresses.values().filter(|egress| !egress.is_closed);
+        let mut egresses: Vec<Egress> = open.map(|egress| egress.listener.clone()).collect();
         egresses.sort_unstable();
         egresses.dedup_by(|next, kept| (&next.address, next.port) == (&kept.address, kept.port));
         if !egresses.iter().eq(self.context.egresses.iter()) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use torii_resource::{Resource, kinds};
 
-use crate::model::{ProxyId, ZoneProxy};
+use crate::model::{ProxyConnection, ProxyId, ZoneProxy};
 
 /// The listener address of a ZoneEgress. Ordered by address, then port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +22,8 @@ pub struct Egress {
 pub(crate) struct IndexedEgress {
     /// Zone of the egress. Empty for a local one.
     pub(crate) zone: String,
+    /// Whether it has stopped or its access was revoked, so that it gets no traffic.
+    pub(crate) is_closed: bool,
     /// The address that clients connect to.
     pub(crate) listener: Egress,
     pub(crate) proxy: Arc<ZoneProxy>,
@@ -43,6 +45,7 @@ impl IndexedEgress {
         );
         Ok(Self {
             zone: spec.zone,
+            is_closed: ProxyConnection::of(&resource.labels) == ProxyConnection::Closed,
             listener: Egress {
                 address: networking.address,
                 port: networking.port,

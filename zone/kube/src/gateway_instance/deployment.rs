@@ -249,7 +249,10 @@ impl DeploymentInput<'_> {
             mount("identity", IDENTITY_DIR, true),
             mount("tmp", "/tmp", false),
         ];
-        let mut args = vec![format!("--dataplane={dataplane}")];
+        let mut args = vec![
+            format!("--dataplane={dataplane}"),
+            "--deregister-on-stop".to_owned(),
+        ];
         if self.load_balancer_delay().is_some() {
             // On a node whose pods all terminate, kube-proxy gives the balancer's connections to each that was last ready.
             let seconds = UNREADY_SECS.min(self.proxy_annotations.drain_secs / 2);

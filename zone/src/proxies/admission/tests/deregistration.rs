@@ -18,7 +18,7 @@ use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::instance_id::ProxyInstanceId;
 use crate::proxies::inventory::ProxyInventory;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
-use crate::storage::replica::registration_key;
+use crate::storage::replica::{is_unready, registration_key};
 use crate::testing::{TestZone, authenticated_proxy, expired_token, id, token};
 
 #[tokio::test]
@@ -54,6 +54,26 @@ async fn self_registered_dataplane_is_deleted_with_last_stream() {
             .metadata_value(&registration_key(&id("gw")))
             .is_none()
     );
+    zone.shutdown().await;
+}
+
+#[tokio::test]
+async fn stopped_proxy_that_can_start_from_disk_is_kept_without_traffic() {
+    let zone = TestZone::synced().await;
+    let application = call("app", Some(&token("app")), Some(APPLICATION));
+    let stream = admit(&zone, &application).await.unwrap();
+    let reporter = zone
+        .admission
+        .status_table
+        .open(stream.key.clone(), String::new());
+    reporter.set_agent(String::new(), true);
+    reporter.set_disconnect_reason(DisconnectReason::Stopped);
+    drop((reporter, stream));
+    zone.wait_for_deregistration("app").await;
+    assert!(is_unready(&zone.store.view(), &id("app")));
+    assert!(stored(&zone, "app").is_some());
+    let _restarted = admit(&zone, &application).await.unwrap();
+    assert!(!is_unready(&zone.store.view(), &id("app")));
     zone.shutdown().await;
 }
 
