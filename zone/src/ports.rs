@@ -1,17 +1,14 @@
 //! Binds and serves the zone's listeners.
 
-use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Poll, ready};
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, HttpBody as _};
+use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::map_request;
-use http::Version;
+use http_body_util::BodyExt as _;
 use rustls::ServerConfig;
 use tokio::net::TcpListener;
 
@@ -106,28 +103,7 @@ impl ZonePorts {
     }
 }
 
-/// Makes an HTTP/2 request body fail if it ends without the END_STREAM flag.
-///
-/// When its keepalive times out, hyper 1.12 ends the bodies of the connection without an error. A
-/// frozen or unreachable proxy would then look like one that shut down, and be deregistered.
+/// Makes a request body fail unless it ends with the END_STREAM flag, by which a proxy says that it stops.
 pub(crate) async fn require_end_of_stream(request: Request) -> Request {
-    if request.version() != Version::HTTP_2 {
-        return request;
-    }
-    request.map(|mut body| {
-        Body::from_stream(futures::stream::poll_fn(move |context| {
-            if body.is_end_stream() {
-                return Poll::Ready(None);
-            }
-            Poll::Ready(match ready!(Pin::new(&mut body).poll_frame(context)) {
-                // No request on this port has trailers.
-                Some(frame) => Some(frame.map(|frame| frame.into_data().unwrap_or_default())),
-                None if body.is_end_stream() => None,
-                None => {
-                    let error = io::Error::other("the proxy stopped responding");
-                    Some(Err(axum::Error::new(error)))
-                }
-            })
-        }))
-    })
+    request.map(|body| Body::new(body.map_err(|error| torii_ads::request_error(error.into()))))
 }

@@ -73,4 +73,4 @@ pub use session::{DEFAULT_WARMING_TIMEOUT, Session, XdsVariant};
 pub use status::{
     AccessRevoked, DisconnectReason, ProxyReporter, ProxyStatus, ProxyStatusTable, ResponseTotals,
 };
-pub use stream::forwarded_error;
+pub use stream::{forwarded_error, request_error};

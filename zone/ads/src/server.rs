@@ -326,6 +326,7 @@ impl<A: Admission> Shared<A> {
         let driver = StreamDriver::<W> {
             inbound,
             peer,
+            has_torii_agent: dp_features::is_torii_agent(metadata),
             client_closed,
             outbound,
             desired,

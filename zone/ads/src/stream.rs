@@ -56,6 +56,11 @@ pub(crate) trait XdsProtocol: Default + Send + 'static {
 /// Time to wait for the inbound half of a stream to close after the outbound half has closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How a node that forwards a stream tells the leader that the client has closed its connection cleanly.
+const FORWARDED_CLOSE: Reason = Reason::STREAM_CLOSED;
+
+type BoxError = Box<dyn Error + Send + Sync>;
+
 /// Maximum number of queued requests that share their responses.
 const MAX_REQUEST_BATCH: usize = 1_024;
 
@@ -66,6 +71,8 @@ pub(crate) type ResponseSender = mpsc::Sender<Result<FramedMessage, Status>>;
 pub(crate) struct StreamDriver<W: XdsProtocol> {
     pub(crate) inbound: Streaming<W::Request>,
     pub(crate) peer: Option<PeerInfo>,
+    /// Whether `torii dp run` runs the proxy.
+    pub(crate) has_torii_agent: bool,
     /// Canceled when the client closes its side cleanly.
     pub(crate) client_closed: CancellationToken,
     pub(crate) outbound: ResponseSender,
@@ -91,8 +98,8 @@ struct StreamState<W: XdsProtocol> {
 
 /// Why a stream ended.
 enum StreamEnd {
-    /// The client closed the stream, because it is shutting down or reconnecting.
-    ClientClosed,
+    /// The client has said that it is shutting down.
+    Stopped,
     /// The connection failed.
     Broken(Status),
     /// The zone closed the stream with this status.
@@ -103,7 +110,7 @@ impl StreamEnd {
     /// Returns the disconnect reason to show in the proxy's status.
     fn disconnect_reason(&self) -> DisconnectReason {
         match self {
-            Self::ClientClosed => DisconnectReason::Stopped,
+            Self::Stopped => DisconnectReason::Stopped,
             Self::Broken(status) if reset_reason(status) == Some(Reason::INTERNAL_ERROR) => {
                 DisconnectReason::Lost("Envoy exited or is not responding".to_owned())
             }
@@ -154,7 +161,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
         };
         self.reporter.set_disconnect_reason(end.disconnect_reason());
         match end {
-            StreamEnd::ClientClosed => Ok(()),
+            StreamEnd::Stopped => Ok(()),
             StreamEnd::Broken(status) | StreamEnd::ServerClosed(status) => Err(status),
         }
     }
@@ -252,10 +259,16 @@ impl<W: XdsProtocol> StreamDriver<W> {
 
     /// Classifies how the client's side ended, and cancels `client_closed` if it closed cleanly.
     fn on_inbound_end<T>(&self, last: Option<Result<T, Status>>) -> StreamEnd {
-        if last.is_none() {
+        let Some(Err(status)) = last else {
             self.client_closed.cancel();
+            return StreamEnd::Stopped;
+        };
+        // `torii dp run` ends the stream when it stops. It closes a connection when the zone does not respond.
+        if !self.has_torii_agent && is_clean_close(&status, self.peer.as_ref()) {
+            StreamEnd::Stopped
+        } else {
+            StreamEnd::Broken(status)
         }
-        classify_end(last, self.peer.as_ref())
     }
 
     /// Waits for the inbound half to end after the outbound half has closed, to find out why.
@@ -365,56 +378,49 @@ impl<W: XdsProtocol> StreamDriver<W> {
     }
 }
 
-/// Classifies how the client's side ended.
-fn classify_end<T>(last: Option<Result<T, Status>>, peer: Option<&PeerInfo>) -> StreamEnd {
-    match last {
-        Some(Err(status)) if !is_clean_close(&status, peer) => StreamEnd::Broken(status),
-        _ => StreamEnd::ClientClosed,
-    }
-}
-
-/// Returns whether the client closed the stream or the connection cleanly.
+/// Returns whether the client closed its connection cleanly.
 ///
 /// On shutdown, Envoy sends a TLS `close_notify` without resetting the stream (observed with 1.40).
-/// A killed or partitioned Envoy does not. If Envoy exits or hangs, `torii dp run` resets the
-/// stream with an error.
-fn is_clean_close(status: &Status, peer: Option<&PeerInfo>) -> bool {
-    let Some(error) = h2_error(status) else {
-        return status.code() == Code::Cancelled;
-    };
-    if error.is_io() {
+/// A killed or partitioned Envoy does not.
+fn is_clean_close(error: &(dyn Error + 'static), peer: Option<&PeerInfo>) -> bool {
+    if h2_error(error).is_some_and(h2::Error::is_io) {
         // h2 gives open streams the same error after a clean close and after a failed write.
         return peer.is_some_and(PeerInfo::has_closed);
     }
-    reset_reason(status)
-        .is_some_and(|reason| !matches!(reason, Reason::INTERNAL_ERROR | Reason::CONNECT_ERROR))
+    reset_reason(error) == Some(FORWARDED_CLOSE)
+}
+
+/// Returns the error that the body of a request must have, after reading it failed with `error`.
+///
+/// tonic takes a canceled stream for one that has ended. Its proxy would look like one that has stopped.
+pub fn request_error(error: BoxError) -> BoxError {
+    if h2_error(&*error).and_then(h2::Error::reason) == Some(Reason::CANCEL) {
+        return "the stream was canceled".into();
+    }
+    error
 }
 
 /// Returns the error with which a node resets a stream that it forwards, after the client's side failed with
-/// `error`. `None` if the client closed its connection cleanly. The leader then sees what that node has seen.
-pub fn forwarded_error(
-    error: Box<dyn Error + Send + Sync>,
-    peer: &PeerInfo,
-) -> Option<Box<dyn Error + Send + Sync>> {
-    let mut sources = std::iter::successors(error.source(), |&error| error.source());
-    if !sources.any(|source| source.downcast_ref().is_some_and(h2::Error::is_io)) {
-        return Some(error);
-    }
-    (!peer.has_closed()).then(|| h2::Error::from(Reason::CONNECT_ERROR).into())
+/// `error`. The leader then sees what that node has seen.
+pub fn forwarded_error(error: &(dyn Error + 'static), peer: &PeerInfo) -> BoxError {
+    let reason = if is_clean_close(error, Some(peer)) {
+        FORWARDED_CLOSE
+    } else if reset_reason(error) == Some(Reason::INTERNAL_ERROR) {
+        Reason::INTERNAL_ERROR
+    } else {
+        Reason::CONNECT_ERROR
+    };
+    h2::Error::from(reason).into()
 }
 
 /// Returns the reason if the client reset the stream.
-fn reset_reason(status: &Status) -> Option<Reason> {
-    let error = h2_error(status)?;
-    if !error.is_reset() {
-        return None;
-    }
-    error.reason()
+fn reset_reason(error: &(dyn Error + 'static)) -> Option<Reason> {
+    h2_error(error).filter(|error| error.is_reset())?.reason()
 }
 
-/// Returns the HTTP/2 error that caused a status, if any.
-fn h2_error(status: &Status) -> Option<&h2::Error> {
-    let mut sources = std::iter::successors(status.source(), |&error| error.source());
+/// Returns the HTTP/2 error that is the cause, if any.
+fn h2_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a h2::Error> {
+    let mut sources = std::iter::successors(Some(error), |&error| error.source());
     sources.find_map(|error| error.downcast_ref())
 }
 
@@ -434,5 +440,22 @@ mod tests {
         assert_eq!(reason(&status), DisconnectReason::Rejected("no".to_owned()));
         status.set_source(Arc::new(AccessRevoked));
         assert_eq!(reason(&status), DisconnectReason::Revoked("no".to_owned()));
+    }
+
+    /// hyper gives the streams of a connection the first of these when its keepalive times out.
+    #[test]
+    fn failed_stream_is_forwarded_as_lost() {
+        let peer = PeerInfo::forwarded(([127, 0, 0, 1], 1).into()).unwrap();
+        for reason in [Reason::NO_ERROR, Reason::CANCEL, Reason::PROTOCOL_ERROR] {
+            let forwarded = forwarded_error(&h2::Error::from(reason), &peer);
+            let forwarded = h2_error(&*forwarded).and_then(h2::Error::reason);
+            assert_eq!(forwarded, Some(Reason::CONNECT_ERROR), "{reason}");
+        }
+    }
+
+    #[test]
+    fn canceled_stream_has_not_ended() {
+        let error = request_error(h2::Error::from(Reason::CANCEL).into());
+        assert_ne!(Status::from_error(error).code(), Code::Cancelled);
     }
 }

@@ -15,12 +15,11 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use http::header::HOST;
 use http::{HeaderValue, Uri, Version};
-use http_body_util::{BodyStream, StreamBody};
+use http_body_util::BodyExt as _;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use tokio_stream::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 use torii_api::Problem;
 use torii_cluster::dial::Dialer;
@@ -174,11 +173,7 @@ impl Forwarder {
 
 /// Makes a proxy's stream end on the leader as it has ended here, because status depends on how it did.
 fn with_end_of_client(body: Body, client: PeerInfo) -> Body {
-    let frames = BodyStream::new(body).map_while(move |frame| match frame {
-        Ok(frame) => Some(Ok(frame)),
-        Err(error) => torii_ads::forwarded_error(error.into(), &client).map(Err),
-    });
-    Body::new(StreamBody::new(frames))
+    Body::new(body.map_err(move |error| torii_ads::forwarded_error(&error, &client)))
 }
 
 /// Returns the leader's route for forwarded requests. Only members may reach it.
