@@ -1,8 +1,10 @@
 //! Shows the state of a Gateway API object as conditions.
 
 use torii_api_types::gateway_api::{CONFIGURED, unknown};
-use torii_api_types::status::{ResourceStatus, ServedState};
-use torii_resource::gateway_api::status::{ApiCondition, ObjectStatus, PROGRAMMED, SERVED};
+use torii_api_types::status::{ProblemCode, ResourceStatus, ServedState};
+use torii_resource::gateway_api::status::{
+    ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, SERVED,
+};
 
 use crate::evaluate::Evaluation;
 use crate::{Evidence, ResourceScope};
@@ -17,6 +19,11 @@ pub(crate) fn publish(
     let is_public = |condition: &ApiCondition| condition.r#type != CONFIGURED;
     for listener in &mut object.listeners {
         listener.conditions.retain(is_public);
+    }
+    if scope.is_edge() && status.state != ServedState::Served {
+        for ancestor in &mut object.parents {
+            check_all_proxies(evidence, scope, ancestor);
+        }
     }
     if !scope.is_api_route() {
         object
@@ -47,6 +54,31 @@ pub(crate) fn publish(
         parent.conditions.extend([programmed, served]);
     }
     object
+}
+
+/// Withdraws `Programmed` from the ancestor of a policy if one of its proxies may serve without the policy.
+/// The zone's condition counts only the connected ones.
+fn check_all_proxies(evidence: &Evidence, scope: &ResourceScope, ancestor: &mut ParentStatus) {
+    let scope = scope.on_ancestors(std::slice::from_ref(ancestor));
+    let mut evaluation = Evaluation::new(evidence, &scope, None);
+    evaluation.findings.retain(|finding| {
+        matches!(
+            finding.problem.code,
+            ProblemCode::ProxyDisconnected | ProblemCode::ProxyPending
+        )
+    });
+    let status = evaluation.into_status();
+    for condition in &mut ancestor.conditions {
+        if condition.r#type == PROGRAMMED
+            && condition.holds()
+            && status.state != ServedState::Served
+        {
+            *condition = ApiCondition {
+                r#type: PROGRAMMED.to_owned(),
+                ..served(&status)
+            };
+        }
+    }
 }
 
 fn served(status: &ResourceStatus) -> ApiCondition {

@@ -55,7 +55,7 @@ impl Reporters {
                 None => return None,
             };
             let reason = format!(
-                "its traffic reports {cause}, so it is unknown whether its requests succeed. Check the zone's log, and restart `torii dp run`"
+                "its traffic reports {cause}, so it is unknown whether its requests succeed. Check the proxy's connection to its zone, and the zone's log"
             );
             Some(Problem {
                 proxy: proxy.to_string(),

@@ -2,8 +2,8 @@
 
 use torii_api_types::gateway_api::reason;
 use torii_api_types::status::{
-    ProblemCode, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone, ServedState,
-    ZoneKind,
+    ProblemCode, ProxyState, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone,
+    ServedState, ZoneKind,
 };
 
 use super::{Evaluation, Finding, sync_errors};
@@ -103,7 +103,16 @@ impl Evaluation<'_> {
                     proxies.iter().any(works)
                 }
             };
+            // It may be serving behind a partition. After an election, the zone does not know what it has.
+            let may_lack_it = proxy.r#type == ReportedProxyType::BuiltinGateway
+                && proxy.state == ProxyState::Disconnected
+                && proxy.acknowledged < scope.revision;
             match evidence.health(proxy) {
+                ProxyHealth::Starting | ProxyHealth::JustDisconnected
+                    if may_lack_it && has_replica() =>
+                {
+                    pending.push(proxy)
+                }
                 ProxyHealth::Starting | ProxyHealth::JustDisconnected if has_replica() => {}
                 // Behind a partition it serves on, and only a version that it lacks is known to be missing.
                 ProxyHealth::Disconnected

@@ -52,6 +52,31 @@ fn policy_needs_only_the_proxies_of_its_ancestors() {
 }
 
 #[test]
+fn policy_is_not_programmed_while_a_cut_off_proxy_may_lack_it() {
+    let lost = |acknowledged| ReportedProxy {
+        acknowledged,
+        ..gateway("edge", "b", Disconnected)
+    };
+    for (proxy, expected) in [
+        (gateway("edge", "b", Acknowledged), "True"),
+        (gateway("internal", "b", Disconnected), "True"),
+        (lost(REVISION - 1), "False"),
+        (lost(0), "Unknown"),
+    ] {
+        let conditions = vec![ApiCondition::ok(PROGRAMMED)];
+        let reports = with_ancestor(east_with_proxy(proxy), "team/edge", conditions);
+        let tracker = reports.track([&policy()]);
+        let published = tracker.objects().values().next().unwrap();
+        let programmed = &published.parents[0].conditions[0];
+        assert_eq!(
+            format!("{:?}", programmed.status),
+            expected,
+            "{programmed:?}"
+        );
+    }
+}
+
+#[test]
 fn conditions_decide_whether_a_wait_ends_and_how() {
     use ServedState::{NotServed, Served};
     let fault = |r#type, reason| ApiCondition::new(r#type, false, reason, "the cause");

@@ -56,6 +56,10 @@ fn state_follows_selected_proxies() {
         acknowledged,
         ..lost(9)
     };
+    let just_lost_with_revision = ReportedProxy {
+        acknowledged: REVISION,
+        ..lost(1)
+    };
     for (mut proxies, expected, counts) in [
         (Vec::new(), (NotServed, NoProxies), (0, 0)),
         (vec![working()], HEALTHY, (1, 1)),
@@ -67,7 +71,8 @@ fn state_follows_selected_proxies() {
         ),
         // A rolling update changes no state while a replica works.
         (vec![working(), starting()], HEALTHY, (1, 2)),
-        (vec![working(), lost(1)], HEALTHY, (1, 2)),
+        (vec![working(), just_lost_with_revision], HEALTHY, (1, 2)),
+        (vec![working(), lost(1)], WAITING, (1, 2)),
         // A proxy behind a partition may still serve what it has acknowledged, but nothing newer.
         (vec![working(), lost_at(REVISION)], UNSEEN, (1, 2)),
         (vec![working(), lost_at(0)], UNSEEN, (1, 2)),
@@ -87,6 +92,17 @@ fn state_follows_selected_proxies() {
             assert_eq!(summary(&status), expected, "{status:?}");
             assert_eq!((status.acknowledged, status.expected), counts, "{status:?}");
         }
+    }
+}
+
+#[test]
+fn route_waits_for_replica_that_has_not_reconnected_after_election() {
+    let mut absent = gateway("edge", "b", Disconnected);
+    (absent.acknowledged, absent.activity.responses_sent) = (0, 0);
+    absent.disconnected_since_unix_ms = NOW - 30_000;
+    let reports = Reports::new([east_with_proxy(absent)]);
+    for route in routes() {
+        assert_eq!(summary(&reports.evaluate(&route)), WAITING);
     }
 }
 
