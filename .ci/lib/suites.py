@@ -354,7 +354,7 @@ SUITES = [
         'if [ -z "$SHORT" ]; then make bench-unattended && '
         'export TORII_UNATTENDED_FAULTS=100 TORII_BENCH_BINARY="$(realpath "$OUT/release/torii")"; fi && '
         f"{TEST} e2e zone_nodes::measure_ -- --ignored --nocapture --test-threads=1",
-        inputs="zone/agent common/auth zone/src/pki* zone/src/start* zone/src/proxies/token* global/src/ca_* "
+        inputs="zone/agent common/auth zone/src/pki* zone/src/start* zone/src/proxies/token* "
         "cli/tests/e2e/docs/install* cli/tests/e2e/docs/hosts.sh docs/install/vms.md docs/install/zone-nodes.md zone/src/cluster* common/cluster",
         seconds=600,
         needs=("root", "nftables", "curl"),

@@ -11,6 +11,7 @@ pub(crate) mod apply;
 pub(crate) mod audit;
 pub(crate) mod auth;
 mod batch_arg;
+mod ca;
 pub(crate) mod completions;
 pub(crate) mod console;
 pub(crate) mod context;

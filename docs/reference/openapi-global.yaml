@@ -17698,7 +17698,7 @@ paths:
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/CaStatus"
+                $ref: openapi-schemas.yaml#/components/schemas/CaStatus
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -17718,7 +17718,7 @@ paths:
         content:
           application/json:
             schema:
-              $ref: "#/components/schemas/CaRotationRequest"
+              $ref: openapi-schemas.yaml#/components/schemas/CaRotationRequest
         required: true
       responses:
         "200":
@@ -17726,7 +17726,7 @@ paths:
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/CaStatus"
+                $ref: openapi-schemas.yaml#/components/schemas/CaStatus
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -17753,7 +17753,7 @@ paths:
         content:
           application/json:
             schema:
-              $ref: "#/components/schemas/TrustBundleAck"
+              $ref: openapi-schemas.yaml#/components/schemas/TrustBundleAck
         required: true
       responses:
         "204":
@@ -22196,58 +22196,6 @@ components:
       enum:
       - removed
       - weakened
-    CaRotationPhase:
-      type: string
-      description: Phase of a CA rotation.
-      enum:
-      - learn
-      - issue
-      - done
-    CaRotationRequest:
-      type: object
-      description: Request body of `POST /torii/ca`.
-      properties:
-        begin:
-          type: boolean
-          description: Generates a new CA and starts a rotation, unless one is in progress.
-          default: false
-        cutOff:
-          type: boolean
-          description: Advances even if some zones or users would lose access.
-          default: false
-        informed:
-          type: array
-          items:
-            type: string
-          description: |-
-            Zones and users whose CA file the operator has updated by hand. These clients cannot
-            acknowledge the bundle themselves.
-          default: []
-      additionalProperties: false
-    CaStatus:
-      allOf:
-      - $ref: "#/components/schemas/TrustBundle"
-        description: The CAs that clients should trust.
-      - type: object
-        properties:
-          step:
-            oneOf:
-            - $ref: "#/components/schemas/CaRotationPhase"
-              description: Current rotation phase, or `None` if the CA has never been rotated.
-            - type: "null"
-          nodes:
-            type: array
-            items:
-              type: string
-            description: Nodes that are not ready for the next phase. The rotation waits for them.
-          others:
-            type: array
-            items:
-              type: string
-            description: |-
-              Zones and users that would lose access in the next phase, each with a suggested fix. Only
-              returned to admins.
-      description: Response body of `GET /torii/ca`.
     FinalizeUpgradeResponse:
       type: object
       description: Response body of `POST /torii/upgrade/finalize`.
@@ -22474,32 +22422,6 @@ components:
       - joining
       - learner
       - voter
-    TrustBundle:
-      type: object
-      description: The CAs of a cluster whose CA has been rotated at least once.
-      properties:
-        trusted:
-          type: array
-          items:
-            type: string
-          description: PEM certificates of the trusted CAs. The first one issues new certificates.
-          default: []
-        ended:
-          type: array
-          items:
-            type: string
-          description: Fingerprints of retired CAs.
-          default: []
-    TrustBundleAck:
-      type: object
-      description: Request body of `POST /torii/ca/ack`.
-      required:
-      - digest
-      properties:
-        digest:
-          type: string
-          description: Digest of the trust bundle that the caller now uses.
-      additionalProperties: false
     ZoneAdoption:
       type: object
       description: >-

@@ -439,6 +439,58 @@ components:
             $ref: "#/components/schemas/GatewayCost"
           propertyNames:
             type: string
+    CaRotationPhase:
+      type: string
+      description: Phase of a CA rotation.
+      enum:
+      - learn
+      - issue
+      - done
+    CaRotationRequest:
+      type: object
+      description: Request body of `POST /torii/ca`.
+      properties:
+        begin:
+          type: boolean
+          description: Generates a new CA and starts a rotation, unless one is in progress.
+          default: false
+        cutOff:
+          type: boolean
+          description: Advances even if some clients would lose access.
+          default: false
+        informed:
+          type: array
+          items:
+            type: string
+          description: |-
+            Zones, proxies and users whose CA file the operator has updated by hand. These clients cannot
+            acknowledge the bundle themselves.
+          default: []
+      additionalProperties: false
+    CaStatus:
+      allOf:
+      - $ref: "#/components/schemas/TrustBundle"
+        description: The CAs that clients should trust.
+      - type: object
+        properties:
+          step:
+            oneOf:
+            - $ref: "#/components/schemas/CaRotationPhase"
+              description: Current rotation phase, or `None` if the CA has never been rotated.
+            - type: "null"
+          nodes:
+            type: array
+            items:
+              type: string
+            description: Nodes that are not ready for the next phase. The rotation waits for them.
+          others:
+            type: array
+            items:
+              type: string
+            description: |-
+              Zones, proxies and users that would lose access in the next phase, each with a suggested fix. Only
+              returned to admins.
+      description: Response body of `GET /torii/ca`.
     Choice:
       type: object
       description: A candidate of a selection step.
@@ -5437,6 +5489,32 @@ components:
           format: int64
           description: Age of that report.
           minimum: 0
+    TrustBundle:
+      type: object
+      description: The CAs of a cluster whose CA has been rotated at least once.
+      properties:
+        trusted:
+          type: array
+          items:
+            type: string
+          description: PEM certificates of the trusted CAs. The first one issues new certificates.
+          default: []
+        ended:
+          type: array
+          items:
+            type: string
+          description: Fingerprints of retired CAs.
+          default: []
+    TrustBundleAck:
+      type: object
+      description: Request body of `POST /torii/ca/ack`.
+      required:
+      - digest
+      properties:
+        digest:
+          type: string
+          description: Digest of the trust bundle that the caller now uses.
+      additionalProperties: false
     UnassignedHostname:
       type: object
       description: A hostname that a provider requested but did not get.

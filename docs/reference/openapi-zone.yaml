@@ -17305,6 +17305,90 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /torii/ca:
+    get:
+      tags:
+      - Cluster
+      summary: Returns the trusted CAs and the phase of a CA rotation.
+      operationId: getCaStatus
+      responses:
+        "200":
+          description: The CA status.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/CaStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    post:
+      tags:
+      - Cluster
+      summary: >-
+        Starts a CA rotation, or advances it by one phase if all nodes and clients are
+        ready.
+      operationId: rotateCa
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/CaRotationRequest
+        required: true
+      responses:
+        "200":
+          description: The CA status afterward.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/CaStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /torii/ca/ack:
+    post:
+      tags:
+      - Cluster
+      summary: >-
+        Records that the caller trusts the new CA. Applies only to the first phase of a
+        rotation.
+      operationId: acknowledgeTrustBundle
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/TrustBundleAck
+        required: true
+      responses:
+        "204":
+          description: The request was processed.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   "/torii/changes/{revisions}":
     get:
       tags:

@@ -18,7 +18,6 @@ mod admission;
 mod adoption;
 pub mod backup;
 mod bootstrap;
-pub mod ca_rotation;
 mod cluster;
 pub mod config;
 mod gateway_api;

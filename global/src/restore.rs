@@ -36,7 +36,7 @@ use utoipa_axum::routes;
 
 pub use self::plan::{PlannedChange, RestorePlan};
 use crate::reconcilers::vips;
-use crate::{ca_rotation, zones};
+use crate::zones;
 
 /// Returns a new admin token for use after a restore that takes the backup's signing keys, or `None`
 /// if the current token will remain valid.
@@ -71,7 +71,7 @@ pub(crate) fn routes() -> Routes {
 /// that is set.
 pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
     let zones = zones::zone_type_keys(view).chain(zones::placement_keys(view));
-    let keys = ca_rotation::ca_resource_keys()
+    let keys = torii_cluster::ca_rotation::ca_resource_keys()
         .into_iter()
         .chain(zones)
         .chain(zones::takeover::keys(view))

@@ -22,12 +22,12 @@ use torii_api_types::status::{ControlPlaneRole, SecretPlacement, Status, ZoneKin
 use torii_auth::rbac::{AccessVerb, Action, Target};
 use torii_auth::tls::CertificateFiles;
 use torii_cluster::ClusterKind;
-use torii_cluster::ca_state;
 use torii_cluster::members;
 use torii_cluster::status::{
     disk_problems, failure_tolerance, node_disk, raft_timing, read_problem, to_node_problems,
     two_nodes_warning, unfinished_change_warning,
 };
+use torii_cluster::{ca_rotation, ca_state};
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
 use torii_resource::meta::label;
@@ -36,7 +36,6 @@ use torii_runtime::{blocking_pool, clock};
 use torii_store::{Store, View};
 use utoipa_axum::routes;
 
-use crate::ca_rotation;
 use crate::cluster::cluster_id;
 use crate::gateway_api::SummedStatus;
 use crate::restore;
@@ -220,10 +219,8 @@ impl GlobalRouteState {
 
     /// Returns the expiry of the issuing cluster CA.
     fn ca_expiry(&self) -> Option<ExpiringCredential> {
-        let rotation = ca_state::load(&self.store.view());
-        let issuing =
-            rotation.and_then(|rotation| rotation.trust_bundle.trusted.into_iter().next());
-        let pem = issuing.as_ref().unwrap_or(&self.initial_ca_pem);
+        let view = self.store.view();
+        let pem = &ca_state::issuing_ca_pem(&view, ClusterKind::Global, &self.initial_ca_pem);
         Some(ExpiringCredential {
             remedy: "run `torii global ca --rotate` to generate a new CA".to_owned(),
             ..expiry::control_plane_ca("the cluster", pem)?
@@ -263,7 +260,7 @@ impl StatusSource for GlobalRouteState {
         let view = self.store.view();
         let mut warnings = self.warnings.clone();
         warnings.extend(self.audit_log.warning());
-        warnings.extend(ca_state::rotation_warning(&view));
+        warnings.extend(ca_state::rotation_warning(&view, ClusterKind::Global));
         let members = self.store.members().borrow().clone();
         let disks = self.store.disks();
         let nodes = members

@@ -21,6 +21,8 @@ use torii_api::{
 use torii_audit::{AuditLog, Via};
 use torii_auth::keys::SigningKey;
 use torii_auth::local_ca;
+use torii_cluster::ClusterKind;
+use torii_cluster::ca_rotation::{self, CaClient, CaNode, CaRotator};
 use torii_cluster::ca_state::{self, CurrentTrust};
 use torii_cluster::dial::Dialer;
 use torii_cluster::init::{self, GlobalAdminCredentials};
@@ -39,7 +41,6 @@ use crate::admission::GlobalAdmissionHooks;
 use crate::backup;
 use crate::backup::recovery;
 use crate::bootstrap;
-use crate::ca_rotation;
 use crate::cluster::cluster_id;
 use crate::config::GlobalConfig;
 use crate::mesh_ca_rotation;
@@ -223,7 +224,11 @@ pub async fn run(
     members.reissue_if_invalid(&path);
     let renewal = members::renew_certificate(members.clone(), path.clone());
     tasks.spawn_loop("certificate", renewal);
-    let watcher = ca_rotation::watch_ca_rotation(members.clone(), path.clone());
+    let ca_node = CaNode::of_member(&members, path.clone());
+    let watcher = ca_rotation::watch_ca_rotation(ca_node.clone(), |view| {
+        ca_state::record_ca_expiry(&ca_state::issuing_ca_pem(view, ClusterKind::Global, ""));
+        Ok(())
+    });
     tasks.spawn_loop("CA rotation", watcher);
     // Only a node that has just joined needs the token. The file may be gone on later starts.
     let token = config
@@ -322,6 +327,20 @@ pub async fn run(
     );
     tasks.spawn_loop("mesh CA rotation", mesh_cas);
     let api = api.with_planner(torii_api::Planner::new(queries.clone()));
+    let rotator = CaRotator {
+        node: ca_node.clone(),
+        clients: Arc::new({
+            let shared = shared.clone();
+            move |view| {
+                shared
+                    .all_zones(view)
+                    .into_iter()
+                    .map(CaClient::from)
+                    .collect()
+            }
+        }),
+        derived_secret: None,
+    };
     let global_routes = || {
         let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
         let routes = routes::global_routes()
@@ -330,6 +349,7 @@ pub async fn run(
             .with_extension(insights);
         let routes = routes
             .with_extension(members.clone())
+            .with_extension(rotator.clone())
             .with_extension(queries.clone())
             .with_extension(shared.clone());
         routes.with_extension(ProxyQueries::new(queries.clone()))
@@ -347,7 +367,7 @@ pub async fn run(
         http: console.serve_with(router_with(api.clone().without_tls(), global_routes())),
         api: console.serve_with(ca_rotation::with_digest_header(
             router_with(api, global_routes()),
-            &trust,
+            &ca_node,
         )),
         diagnostics: diagnostics::router(readiness, {
             let evaluator = evaluator.clone();

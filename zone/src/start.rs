@@ -28,6 +28,7 @@ use torii_api::{Api, OidcConfigError, ServerInfo, StateBackup, TokenKeys, router
 use torii_audit::AuditLog;
 use torii_auth::tls::CertificateFiles;
 use torii_auth::token::TokenFileError;
+use torii_cluster::ca_rotation::{CaRotator, with_digest_header};
 use torii_console::WebConsole;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_reconcile::{ReconcileStatus, Reconciler};
@@ -54,7 +55,7 @@ use crate::health::endpoint_health::EndpointHealthTracker;
 use crate::kds_client::{KdsClient, KdsClientStatus};
 use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
-use crate::pki::identity::{IdentityError, ZoneIdentity};
+use crate::pki::identity::{IdentityError, TOKEN_SEED_SECRET, ZoneIdentity};
 use crate::ports::ZoneRouters;
 use crate::proxies::admin_stream::AdminStreams;
 use crate::proxies::attestation::AttestationTokens;
@@ -150,6 +151,15 @@ fn serve(
         reset_metrics(evaluator.clone(), shutdown.clone()),
     );
     let planner = torii_api::Planner::new(route_state.queries.planner.clone());
+    let rotator = CaRotator {
+        node: node.ca.clone(),
+        clients: Arc::new({
+            let inventory = route_state.inventory.clone();
+            let streams = route_state.queries.admin_streams.clone();
+            move |_| streams.ca_clients(inventory.since(0).reports)
+        }),
+        derived_secret: Some((TOKEN_SEED_SECRET, identity.token_seed.expose().to_owned())),
+    };
     let zone_routes = || {
         let insight_source = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
         let mut routes =
@@ -160,6 +170,7 @@ fn serve(
         routes
             .with_extension(Arc::clone(&route_state))
             .with_extension(evaluator.clone())
+            .with_extension(rotator.clone())
             .with_extension(insight_source)
     };
     let api = components
@@ -188,9 +199,12 @@ fn serve(
         .watching(route_state.kds_status.subscribe());
     ZoneRouters {
         runs_engine: true,
-        dataplane: components.dataplane_router(identity.clone(), readiness.clone(), shutdown),
+        dataplane: components.dataplane_router(node, readiness.clone(), shutdown),
         http: console.serve_with(router_with(plain, zone_routes())),
-        api: console.serve_with(router_with(api, zone_routes())),
+        api: console.serve_with(with_digest_header(
+            router_with(api, zone_routes()),
+            &node.ca,
+        )),
         diagnostics: diagnostics::router(readiness, {
             let traffic = components.kds_client.traffic;
             let resolved = route_state.queries.engine.resolved_statuses();

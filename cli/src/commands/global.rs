@@ -4,11 +4,10 @@ use clap::{Args, Subcommand};
 use torii_cluster::ClusterKind;
 
 use crate::commands::admin_token::GlobalAdminToken;
-use crate::commands::members;
+use crate::commands::{ca, members};
 use crate::error::{Exit, Failure};
 use crate::output::Terminal;
 
-mod ca;
 mod compact;
 mod finalize_upgrade;
 pub(super) mod init;
@@ -46,6 +45,7 @@ enum GlobalSubcommand {
     Run(Box<run::Run>),
     Snapshot(snapshot::Snapshot),
     Keys(keys::Keys),
+    #[command(about = "Show or rotate the global control plane's CA", after_help = ca::GLOBAL_EXAMPLES)]
     Ca(ca::CaCommand),
     MeshCa(mesh_ca::MeshCaCommand),
     Compact(compact::Compact),
@@ -61,7 +61,7 @@ impl Global {
             GlobalSubcommand::Run(run) => run.run().await,
             GlobalSubcommand::Snapshot(snapshot) => snapshot.run(terminal).await,
             GlobalSubcommand::Keys(keys) => keys.run(terminal).await,
-            GlobalSubcommand::Ca(command) => command.run(terminal).await,
+            GlobalSubcommand::Ca(command) => command.run(ClusterKind::Global, terminal).await,
             GlobalSubcommand::MeshCa(command) => command.run(terminal).await,
             GlobalSubcommand::Compact(compact) => compact.run(terminal).await,
             GlobalSubcommand::FinalizeUpgrade(finalize) => finalize.run(terminal).await,

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use torii_auth::TrustBundle;
 use torii_client::context::{ConnectionFlags, Context, ContextError, ContextFile, RedactedString};
 
 /// Default name of the context of a global control plane.
@@ -42,6 +43,36 @@ pub(super) fn save(data_dir: &Path, file: Option<PathBuf>, name: &str, context: 
         }
         Err(error) => {
             tracing::warn!(%error, "failed to add context to the CLI config; use --config-file {}", admin_file.display())
+        }
+    }
+}
+
+/// Gives a control plane's new CAs to its contexts in the files that [`save`] writes.
+///
+/// The nodes of a zone share a token, so a rotation cannot wait for each of these contexts.
+pub(super) fn follow_rotation(data_dir: &Path, file: Option<PathBuf>, bundle: &TrustBundle) {
+    let flags = ConnectionFlags {
+        config_file: file,
+        ..ConnectionFlags::default()
+    };
+    for path in [data_dir.join("context.yaml"), flags.path()] {
+        for (name, context) in ContextFile::load(&path).unwrap_or_default().contexts {
+            // The CA of another control plane resolves to itself.
+            let resolved = bundle.resolve(context.ca.as_deref().unwrap_or_default());
+            let current = bundle.resolve(&bundle.bundle()).ok();
+            if resolved.ok() != current || context.ca == current {
+                continue;
+            }
+            // With the bundle itself, the CLI would not acknowledge it, and the rotation would wait.
+            let updated = ContextFile::update(&path, |file| {
+                if let Some(context) = file.contexts.get_mut(&name) {
+                    context.ca = current;
+                }
+                Ok::<_, ContextError>(())
+            });
+            if let Err(error) = updated {
+                tracing::warn!(%error, context = name, "failed to give a context the new CA");
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use torii_cluster::ClusterKind;
 
 use crate::commands::admin_token::ZoneAdminToken;
+use crate::commands::ca;
 use crate::commands::members::Members;
 use crate::error::{Exit, Failure};
 use crate::output::Terminal;
@@ -37,6 +38,8 @@ enum ZoneSubcommand {
     Run(Box<run::Run>),
     #[command(about = "List and change the nodes of a zone", after_help = MEMBERS_EXAMPLES)]
     Members(Box<Members>),
+    #[command(about = "Show or rotate the CA of a zone", after_help = ca::ZONE_EXAMPLES)]
+    Ca(ca::CaCommand),
     Drain(drain::Drain),
     Undrain(drain::Undrain),
     AcceptGlobal(accept_global::AcceptGlobal),
@@ -48,6 +51,7 @@ impl ZoneCommand {
         match self.command {
             ZoneSubcommand::Run(run) => run.run().await,
             ZoneSubcommand::Members(command) => command.run(ClusterKind::Zone, terminal).await,
+            ZoneSubcommand::Ca(command) => command.run(ClusterKind::Zone, terminal).await,
             ZoneSubcommand::Drain(command) => command.run(terminal).await,
             ZoneSubcommand::Undrain(command) => command.run(terminal).await,
             ZoneSubcommand::AcceptGlobal(command) => command.run(terminal).await,

@@ -17,7 +17,7 @@ pub struct CaStatus {
     /// Nodes that are not ready for the next phase. The rotation waits for them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
-    /// Zones and users that would lose access in the next phase, each with a suggested fix. Only
+    /// Zones, proxies and users that would lose access in the next phase, each with a suggested fix. Only
     /// returned to admins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "others")]
@@ -30,10 +30,10 @@ pub struct CaStatus {
 pub struct CaRotationRequest {
     /// Generates a new CA and starts a rotation, unless one is in progress.
     pub begin: bool,
-    /// Advances even if some zones or users would lose access.
+    /// Advances even if some clients would lose access.
     #[serde(rename = "cutOff")]
     pub force: bool,
-    /// Zones and users whose CA file the operator has updated by hand. These clients cannot
+    /// Zones, proxies and users whose CA file the operator has updated by hand. These clients cannot
     /// acknowledge the bundle themselves.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "informed")]
@@ -52,7 +52,7 @@ pub struct TrustBundleAck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CaRotationPhase {
-    /// All nodes, zones and users add the new CA to their trust bundle. Nodes still present
+    /// All nodes and clients add the new CA to their trust bundle. Nodes still present
     /// certificates from the old CA.
     #[serde(rename = "learn")]
     Trust,

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::tls::{Ca, IssuedCertificate, TlsError, write_private, write_public};
+use crate::trust_bundle::split_certificates;
 
 /// File name of the CA certificate, which is distributed to clients and proxies.
 pub const CA_CERTIFICATE: &str = "ca.crt";
@@ -55,7 +56,7 @@ pub fn load_or_create(dir: &Path, common_name: &str, now: Timestamp) -> Result<C
     let certificate = dir.join(CA_CERTIFICATE);
     let key = dir.join(CA_KEY);
     match (certificate.exists(), key.exists()) {
-        (true, true) => Ok(Ca::from_pem(&read(&certificate)?, &read(&key)?)?),
+        (true, true) => Ok(find_in_bundle(&read(&certificate)?, &read(&key)?)?),
         (false, false) => {
             fs::create_dir_all(dir).map_err(|source| LocalCaError::File {
                 operation: "write",
@@ -69,6 +70,17 @@ pub fn load_or_create(dir: &Path, common_name: &str, now: Timestamp) -> Result<C
         (true, false) => Err(LocalCaError::Incomplete(key)),
         (false, true) => Err(LocalCaError::Incomplete(certificate)),
     }
+}
+
+/// Returns the CA that has this key. During a rotation, the certificate file has two.
+fn find_in_bundle(bundle: &str, key: &str) -> Result<Ca, TlsError> {
+    for (_, certificate) in split_certificates(bundle)? {
+        if let Ok(ca) = Ca::from_pem(&certificate, key) {
+            return Ok(ca);
+        }
+    }
+    // This says what is wrong.
+    Ca::from_pem(bundle, key)
 }
 
 /// Writes a CA to `dir`. The key is written first so that a crash never leaves a certificate

@@ -79,7 +79,7 @@ impl TrustBundle {
 }
 
 /// Splits PEM data into `(fingerprint, certificate)` pairs.
-fn split_certificates(text: &str) -> Result<Vec<(String, String)>, TlsError> {
+pub(crate) fn split_certificates(text: &str) -> Result<Vec<(String, String)>, TlsError> {
     let blocks = pem::parse_many(text).map_err(|_| TlsError::NoPem("certificate"))?;
     let mut certificates = Vec::new();
     for block in blocks {

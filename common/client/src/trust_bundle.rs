@@ -10,7 +10,7 @@ use crate::context::{ContextFile, ContextOrigin};
 
 use super::{ClientError, HttpRequest, RestClient};
 
-/// Response header with the digest of the global control plane's trust bundle. Absent until the
+/// Response header with the digest of the control plane's trust bundle. Absent until the
 /// first CA rotation.
 const DIGEST_HEADER: &str = "torii-trust-bundle";
 
@@ -85,7 +85,7 @@ impl RestClient {
         Ok(response.header(DIGEST_HEADER).map(str::to_owned))
     }
 
-    /// Reports that this client trusts the bundle with `digest`. The global control plane waits for
+    /// Reports that this client trusts the bundle with `digest`. The control plane waits for
     /// this before it presents a certificate from a new CA.
     ///
     /// # Errors
@@ -96,7 +96,7 @@ impl RestClient {
         self.request(&request).await.map(drop)
     }
 
-    /// Returns the global control plane's CAs and the state of any rotation.
+    /// Returns the control plane's CAs and the state of any rotation.
     ///
     /// # Errors
     /// Fails if no node is reachable.

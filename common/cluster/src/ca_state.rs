@@ -1,6 +1,6 @@
 //! State of the cluster CA rotation, both replicated and as applied on this node.
 //!
-//! `global/src/ca_rotation` implements the phases.
+//! [`ca_rotation`](crate::ca_rotation) implements the phases.
 
 use std::sync::Arc;
 
@@ -12,14 +12,17 @@ pub use torii_api_types::ca::CaRotationPhase;
 use torii_auth::TrustBundle;
 use torii_auth::tls::{CertificateInfo, ReloadableTrustStore, certificates_from_pem};
 use torii_resource::ResourceKey;
-use torii_resource::kinds::{Config, TRUST_BUNDLE_CONFIG};
+use torii_resource::kinds::{Config, GlobalSecret, TRUST_BUNDLE_CONFIG};
 use torii_store::View;
+
+use crate::ClusterKind;
 
 /// Name of the GlobalSecret that holds the key of the cluster CA, which signs the certificates of
 /// new nodes.
 pub const CA_KEY: &str = "cluster-ca-key";
 
-/// Metadata key of the private key (PEM) of a zone's CA, which also signs the certificates of its nodes.
+/// Metadata key of the private key (PEM) of a zone's first CA, which also signs the certificates of its nodes.
+/// The key of a later CA is in [`CA_KEY`].
 pub const ZONE_CA_KEY: &str = "cluster/ca-key";
 
 /// The replicated state of a CA rotation. Zones read the trust bundle from it.
@@ -101,23 +104,52 @@ fn common_name(pem: &str) -> String {
     info.map(|info| info.common_name).unwrap_or_default()
 }
 
-/// Returns the key of the Config that stores the rotation state.
-pub fn rotation_key() -> ResourceKey {
-    ResourceKey::of::<Config>("", TRUST_BUNDLE_CONFIG)
+/// Returns the key of the resource that stores the rotation state.
+pub fn rotation_key(kind: ClusterKind) -> ResourceKey {
+    match kind {
+        // Zones receive this Config.
+        ClusterKind::Global => ResourceKey::of::<Config>("", TRUST_BUNDLE_CONFIG),
+        // Only the zone has it, and it is in the zone's backup file.
+        ClusterKind::Zone => ResourceKey::of::<GlobalSecret>("", "zone-ca-rotation"),
+    }
 }
 
 /// Returns the rotation state in `view`, or `None` if the CA has never been rotated.
-pub fn load(view: &View) -> Option<CaRotation> {
-    let config = view.get(&rotation_key())?.decode::<Config>().ok()?;
-    serde_json::from_str(&config.config).ok()
+pub fn load(view: &View, kind: ClusterKind) -> Option<CaRotation> {
+    let key = rotation_key(kind);
+    let json = match kind {
+        ClusterKind::Global => view.get(&key)?.decode::<Config>().ok()?.config,
+        ClusterKind::Zone => secret_text(view, &key.name)?,
+    };
+    serde_json::from_str(&json).ok()
+}
+
+/// Returns the content of the GlobalSecret `name`, if it is text.
+pub fn secret_text(view: &View, name: &str) -> Option<String> {
+    let secret = view.get(&ResourceKey::of::<GlobalSecret>("", name))?;
+    String::from_utf8(secret.decode::<GlobalSecret>().ok()?.data?).ok()
+}
+
+/// Returns the CA certificates (PEM) that clients must trust. `initial` is that of the first CA.
+pub fn trust_bundle_pem(view: &View, kind: ClusterKind, initial: &str) -> String {
+    match load(view, kind) {
+        Some(rotation) => rotation.trust_bundle.bundle(),
+        None => initial.to_owned(),
+    }
+}
+
+/// Returns the certificate (PEM) of the CA that issues certificates. `initial` is that of the first CA.
+pub fn issuing_ca_pem(view: &View, kind: ClusterKind, initial: &str) -> String {
+    let first =
+        load(view, kind).and_then(|rotation| rotation.trust_bundle.trusted.into_iter().next());
+    first.unwrap_or_else(|| initial.to_owned())
 }
 
 /// Returns a status warning while a rotation is in progress.
-pub fn rotation_warning(view: &View) -> Option<String> {
-    let phase = load(view)?.phase;
+pub fn rotation_warning(view: &View, kind: ClusterKind) -> Option<String> {
+    let phase = load(view, kind)?.phase;
     (phase != CaRotationPhase::Complete).then(|| {
-        "a cluster CA rotation is in progress. Run `torii global ca` to see what it is waiting for, and add --rotate to continue it"
-            .to_owned()
+        format!("a cluster CA rotation is in progress. Run `torii {kind} ca` to see what it is waiting for, and add --rotate to continue it")
     })
 }
 

@@ -1,6 +1,7 @@
 //! What makes a process a node of a Raft cluster: its directory and certificate, the peer port,
-//! membership changes, and the status of the nodes.
+//! membership changes, the rotation of its CA, and the status of the nodes.
 
+pub mod ca_rotation;
 pub mod ca_state;
 pub mod dial;
 pub mod init;

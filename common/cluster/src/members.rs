@@ -27,10 +27,10 @@ use tokio::sync::Mutex;
 use torii_api::TokenKeys;
 use torii_auth::tls::{CertificateInfo, ReloadableCert, TlsError, certificates_from_pem};
 use torii_proto::torii::members::v1::member_peer_server::MemberPeerServer;
-use torii_store::{Member, Membership, Node, Store, View};
+use torii_store::{Member, Membership, Node, Store};
 
 use crate::ClusterKind;
-use crate::ca_state::{self, CaRotation, CurrentTrust};
+use crate::ca_state::{self, CurrentTrust};
 use crate::dial::Dialer;
 use crate::node_dir::NodeDir;
 
@@ -130,23 +130,16 @@ impl Members {
 
     /// Returns the cluster's trust bundle (PEM).
     pub fn trust_bundle_pem(&self) -> String {
-        let rotation = self.ca_rotation(&self.store.view());
-        rotation.map_or_else(
-            || self.node_dir.ca_pem.clone(),
-            |rotation| rotation.trust_bundle.bundle(),
-        )
+        ca_state::trust_bundle_pem(&self.store.view(), self.kind(), self.initial_ca_pem())
     }
 
-    fn kind(&self) -> ClusterKind {
+    /// Returns the CA certificates (PEM) that this node started with.
+    pub(crate) fn initial_ca_pem(&self) -> &str {
+        &self.node_dir.ca_pem
+    }
+
+    pub(crate) fn kind(&self) -> ClusterKind {
         self.node_dir.cluster.kind
-    }
-
-    fn ca_rotation(&self, view: &View) -> Option<CaRotation> {
-        match self.kind() {
-            ClusterKind::Global => ca_state::load(view),
-            // The rotation in a zone's store is that of its global control plane.
-            ClusterKind::Zone => None,
-        }
     }
 
     /// Returns the authorizer of this node's peer port.

@@ -74,7 +74,7 @@ pub(crate) fn restore_ca(dir: &Path, node_dir: &Path) -> Result<(), RecoveryErro
         .and_then(|secret| secret.decode::<GlobalSecret>().ok()?.data)
         .ok_or(RecoveryError::NoCaKey)?;
     // The store has the certificate only after a rotation, or with hosts.
-    let certificate = match ca_state::load(&view) {
+    let certificate = match ca_state::load(&view, torii_cluster::ClusterKind::Global) {
         Some(rotation) => rotation
             .trust_bundle
             .trusted

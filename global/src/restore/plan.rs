@@ -21,7 +21,8 @@ use torii_vip::VipLeases;
 
 use super::credentials::credential_keys;
 use super::merge_current;
-use crate::ca_rotation::ca_resource_keys;
+use torii_cluster::ca_rotation::ca_resource_keys;
+
 use crate::cluster::cluster_id_among;
 use crate::zone_query::ZoneQueryRouter;
 

@@ -1,14 +1,19 @@
 //! The zone's CA certificate and the proxy's token, reread from their files for each connection
 //! attempt. A proxy therefore follows a replaced token or a reinstalled zone without a restart.
+//! After the zone has rotated its CA, a file in the state directory says which CAs replace the configured one.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
+use torii_auth::TrustBundle;
+use torii_auth::tls::write_private;
 use torii_auth::token::{self, TokenCipher, renewal};
 use torii_client::context::RedactedString;
 use torii_client::tls_config;
 
-use super::{DataplaneError, read_input_async};
+use super::{DataplaneError, StateDir, read_input_async};
+use crate::state_dir::StateFile;
 
 const CA_FLAG: &str = "--ca-cert-file";
 const TOKEN_FLAG: &str = "--dataplane-token-file";
@@ -18,6 +23,10 @@ const TOKEN_FLAG: &str = "--dataplane-token-file";
 pub(crate) struct ZoneCredentials {
     ca_file: PathBuf,
     token_file: Option<PathBuf>,
+    bundle_file: Option<PathBuf>,
+    /// The contents of `ca_file` and of `bundle_file`.
+    configured: (String, String),
+    /// The certificates that follow from those.
     ca: String,
     token: Option<RedactedString>,
     /// The newest successor of `token`.
@@ -40,13 +49,22 @@ impl ZoneCredentials {
             )?),
             None => None,
         };
+        let ca = parse_ca(read_input_async(CA_FLAG, ca_file).await?)?;
         Ok(Self {
-            ca: parse_ca(read_input_async(CA_FLAG, ca_file).await?)?,
+            bundle_file: None,
+            configured: (ca.clone(), String::new()),
+            ca,
             token,
             successor: None,
             ca_file: ca_file.to_owned(),
             token_file: token_file.map(Path::to_owned),
         })
+    }
+
+    /// Also trusts the CAs that [`save_trust_bundle`] has saved in `state_dir`.
+    pub(crate) fn follow_rotations(&mut self, state_dir: &StateDir) {
+        self.bundle_file = state_dir.path(StateFile::TrustBundle);
+        self.reload();
     }
 
     /// Rereads the files, and returns whether the CA changed. A file that is missing, empty or
@@ -58,11 +76,27 @@ impl ZoneCredentials {
         {
             (self.token, self.successor) = (Some(token), None);
         }
-        let changed = reread(&self.ca_file).filter(|text| *text != self.ca);
-        let Some(ca) = changed.and_then(|text| parse_ca(text).ok()) else {
+        let (known_ca, known_bundle) = &self.configured;
+        let ca = reread(&self.ca_file)
+            .filter(|text| text != known_ca)
+            .and_then(|text| parse_ca(text).ok());
+        let bundle = self.bundle_file.as_deref().and_then(reread);
+        let bundle = bundle.filter(|json| json != known_bundle);
+        if ca.is_none() && bundle.is_none() {
             return false;
-        };
-        tracing::info!(file = %self.ca_file.display(), "reloaded the zone's CA certificate");
+        }
+        let (known_ca, known_bundle) = &mut self.configured;
+        if let Some(ca) = ca {
+            *known_ca = ca;
+        }
+        if let Some(bundle) = bundle {
+            *known_bundle = bundle;
+        }
+        let bundle = serde_json::from_str::<TrustBundle>(known_bundle).ok();
+        let resolved = bundle.and_then(|bundle| parse_ca(bundle.resolve(known_ca).ok()?).ok());
+        let ca = resolved.unwrap_or_else(|| known_ca.clone());
+        let rotated = self.bundle_file.as_ref().filter(|_| ca != *known_ca);
+        tracing::info!(file = %self.ca_file.display(), replaced_by = rotated.map(|path| path.display().to_string()), "reloaded the zone's CA certificate");
         self.ca = ca;
         true
     }
@@ -99,6 +133,21 @@ impl ZoneCredentials {
     }
 }
 
+/// Saves the zone's trust bundle, given as JSON, and returns its digest. Blocks.
+///
+/// The file is not encrypted, because it must outlast a new token.
+///
+/// # Errors
+/// Fails if the bundle is invalid or cannot be written.
+pub(crate) fn save_trust_bundle(state_dir: &StateDir, json: &str) -> io::Result<String> {
+    let bundle: TrustBundle = serde_json::from_str(json)?;
+    let path = state_dir.prepare(StateFile::TrustBundle)?;
+    if reread(&path).as_deref() != Some(json) {
+        write_private(&path, json.as_bytes())?;
+    }
+    Ok(bundle.digest())
+}
+
 /// Reads a regular file. A pipe can be read only once, and a second attempt could block forever.
 fn reread(path: &Path) -> Option<String> {
     path.is_file().then(|| fs::read_to_string(path).ok())?
@@ -131,6 +180,8 @@ impl ZoneCredentials {
         Self {
             ca_file: PathBuf::new(),
             token_file: None,
+            bundle_file: None,
+            configured: (ca.to_owned(), String::new()),
             ca: ca.to_owned(),
             token: None,
             successor: None,

@@ -174,6 +174,8 @@ impl AgentFlags {
         }
         let token_file = self.dataplane_token_file.as_deref();
         let mut credentials = ZoneCredentials::read(&self.ca_cert_file, token_file).await?;
+        let state_dir = StateDir::new(self.state_dir.as_deref(), &proxy);
+        credentials.follow_rotations(&state_dir);
         let zone = ZoneAddresses::new(&self.cp_address)?;
         let envoy = find_envoy(self.envoy.as_deref())?;
         let envoy_version = read_version(&envoy).await?;
@@ -281,7 +283,7 @@ impl AgentFlags {
             max_age: self.max_saved_age.0,
             prefers_saved: self.start_from_saved && !is_successor,
             request: &request,
-            state_dir: &StateDir::new(self.state_dir.as_deref(), &proxy),
+            state_dir: &state_dir,
             sockets: SocketPaths {
                 admin: &admin,
                 xds: &xds_socket,

@@ -24,6 +24,8 @@ pub(crate) enum StateFile {
     Token,
     /// The last addresses of the hostnames of backends.
     Addresses,
+    /// The CAs of a zone that has rotated its CA. Not encrypted.
+    TrustBundle,
 }
 
 /// One proxy's files in a directory that several proxies can share. All methods block.
@@ -143,6 +145,7 @@ impl StateFile {
             Self::Config => "config",
             Self::Token => "token",
             Self::Addresses => "addresses",
+            Self::TrustBundle => "trust-bundle",
         }
     }
 }

@@ -71,8 +71,8 @@ impl ControlPlaneClients {
     /// loads a new token and the current trust bundle.
     pub(crate) async fn wait_for_disconnect(&self) -> &'static str {
         let mut last_response = Instant::now();
-        // Digest of the last trust bundle acknowledged to the global control plane.
-        let mut acked_digest = None;
+        // Digest of the last trust bundle acknowledged to each control plane.
+        let mut acked_digests = [None, None];
         while last_response.elapsed() < UNHEALTHY_TIMEOUT {
             sleep(HEALTH_CHECK_INTERVAL).await;
             let colocated = async { ping(self.zone.as_ref()?).await };
@@ -85,26 +85,27 @@ impl ControlPlaneClients {
             }) {
                 return "the control plane rejected the token";
             }
-            // Check after the response. A node writes a bundle to disk before advertising it, so an
-            // unchanged file means that the advertised bundle is already trusted.
-            if self.primary.trust_bundle_changed() {
-                return "the trust bundle of the global control plane changed";
-            }
-            let Some(Ok(advertised)) = response else {
-                continue;
-            };
-            if let Some(digest) =
-                advertised.filter(|advertised| acked_digest.as_ref() != Some(advertised))
-                && let Ok(Ok(())) = timeout(
-                    HEALTH_CHECK_INTERVAL,
-                    self.primary.ack_trust_bundle(&digest),
-                )
-                .await
-            {
-                acked_digest = Some(digest);
+            let targets = std::iter::once(&self.primary).chain(&self.zone);
+            let responses = [&response, &colocated].into_iter().zip(&mut acked_digests);
+            for (target, (response, acked)) in targets.zip(responses) {
+                // Check after the response. A node writes a bundle to disk before advertising it, so an
+                // unchanged file means that the advertised bundle is already trusted.
+                if target.trust_bundle_changed() {
+                    return "the trust bundle of the control plane changed";
+                }
+                if let Some(Ok(Some(digest))) = response
+                    && acked.as_ref() != Some(digest)
+                    && let Ok(Ok(())) =
+                        timeout(HEALTH_CHECK_INTERVAL, target.ack_trust_bundle(digest)).await
+                {
+                    *acked = Some(digest.clone());
+                }
             }
             let is_zone_up = self.zone.is_none() || matches!(colocated, Some(Ok(_)));
-            if is_zone_up && self.primary.client.has_quorum().await {
+            if matches!(response, Some(Ok(_)))
+                && is_zone_up
+                && self.primary.client.has_quorum().await
+            {
                 last_response = Instant::now();
             }
         }

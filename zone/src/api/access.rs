@@ -11,10 +11,11 @@ use torii_api_types::tokens::ZoneConnection;
 use torii_auth::keys::KeySecretRole;
 use torii_auth::{TokenFamily, token};
 use torii_resource::ResourceKey;
-use torii_store::{Membership, Store};
+use torii_store::{Membership, Store, View};
 
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::config::ZoneConfig;
+use crate::pki::identity::trust_bundle;
 
 /// The zone's own settings that these queries report.
 #[derive(Debug, Default)]
@@ -42,8 +43,9 @@ impl ZoneAccess {
     }
 
     /// Returns the CA and the REST addresses of the zone, starting with those of this node.
-    pub(super) fn connection(&self) -> ZoneConnection {
+    pub(super) fn connection(&self, view: &View) -> ZoneConnection {
         let mut connection = self.connection.clone();
+        connection.ca = trust_bundle(view, &connection.ca);
         if let Some((members, port)) = &self.nodes {
             let members = members.borrow();
             for node in &members.nodes {

@@ -80,7 +80,9 @@ impl ProxyQuerySource for ProxyQueryHandler {
                 let key = ResourceKey::new(&key.kind, &key.mesh, &key.name);
                 Ok(Json(self.key_users(&key)).into_response())
             }
-            Subject::Connection(_) => Ok(Json(self.access.connection()).into_response()),
+            Subject::Connection(_) => {
+                Ok(Json(self.access.connection(&self.engine.overlay.view())).into_response())
+            }
         }
     }
 }

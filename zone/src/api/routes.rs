@@ -25,6 +25,7 @@ use torii_api_types::status::{ControlPlaneRole, Status, ZoneKind};
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_auth::tls::CertificateFiles;
+use torii_cluster::ca_state::rotation_warning;
 use torii_cluster::status::{
     failure_tolerance, raft_timing, to_node_problems, unfinished_change_warning,
 };
@@ -83,6 +84,7 @@ pub(crate) fn zone_routes() -> Routes {
         .route(Action::ReportEndpoints, || routes!(put_endpoints))
         .route(Action::ReportHost, || routes!(put_host_problems))
         .merge(members::routes(ClusterKind::Zone))
+        .merge(torii_cluster::ca_rotation::routes())
         .merge(torii_api::status::routes())
         .merge(torii_api::rollouts::routes())
         .merge(proxy_query::routes())
@@ -386,7 +388,13 @@ impl StatusSource for ZoneRouteState {
                 ..raft_timing(&self.store)
             }),
             zones: vec![zone],
-            warnings: self.audit_log.warning().into_iter().collect(),
+            warnings: [
+                self.audit_log.warning(),
+                rotation_warning(&view, ClusterKind::Zone),
+            ]
+            .into_iter()
+            .flatten()
+            .collect(),
             problems,
             expirations,
         };

@@ -15,15 +15,16 @@ use crate::cross_zone::tunnel;
 use crate::pki::identity::ADMIN_TOKEN_FILE;
 
 const CA_CERTIFICATE_KEY: &str = "cluster/ca-certificate";
+const TUNNEL_KEY: &str = "cluster/tunnel";
 
-/// Returns the metadata key and the path of each file. The certificate is last, so a node that has it
-/// has the others.
+/// Returns the metadata key and the path of each file. The tunnel identity never changes. It is last, so a node
+/// that has it has the others.
 fn files(dir: &Path) -> [(&'static str, PathBuf); 4] {
     [
         ("cluster/admin-token", dir.join(ADMIN_TOKEN_FILE)),
-        ("cluster/tunnel", dir.join(tunnel::FILE_NAME)),
         (ZONE_CA_KEY, local_ca::key_file(dir)),
         (CA_CERTIFICATE_KEY, dir.join(local_ca::CA_CERTIFICATE)),
+        (TUNNEL_KEY, dir.join(tunnel::FILE_NAME)),
     ]
 }
 
@@ -45,14 +46,15 @@ pub(crate) async fn share(store: &Store, dir: &Path) -> Result<(), ZoneClusterEr
     Ok(())
 }
 
-/// Waits until this node's replica has the files, and writes them unless the node has the zone's CA.
+/// Waits until this node's replica has the files, and writes them unless the node has them. After a
+/// rotation of the CA, its files are replaced when the identity is loaded.
 pub(crate) async fn receive(store: &Store, dir: &Path) -> Result<(), ZoneClusterError> {
     super::wait_for(store, |view| super::id(view).is_some()).await;
     let view = store.view();
-    let local = fs::read(dir.join(local_ca::CA_CERTIFICATE)).unwrap_or_default();
+    let local = fs::read(dir.join(tunnel::FILE_NAME)).unwrap_or_default();
     if local_ca::exists(dir)
         && view
-            .metadata_value(CA_CERTIFICATE_KEY)
+            .metadata_value(TUNNEL_KEY)
             .is_some_and(|shared| *shared == local)
     {
         return Ok(());

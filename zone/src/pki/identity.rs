@@ -1,7 +1,8 @@
 //! The zone's CA, serving certificate, user token signing key and initial admin credentials.
 
 use std::fs;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -12,8 +13,14 @@ use torii_api::tokens::token_records::TokenRecord;
 use torii_auth::KeyRing;
 use torii_auth::keys::{KeyError, KeySecretRole, SigningKey, TokenFamily};
 use torii_auth::local_ca::{self, LocalCaError};
-use torii_auth::tls::{self, CertificateFiles, ClientAuth, TlsError, fingerprint, write_private};
+use torii_auth::tls::{
+    self, CertificateFiles, ClientAuth, ReloadableCert, TlsError, TlsIdentity, write_private,
+    write_public,
+};
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, ZoneKey, issue, verify_user};
+use torii_cluster::ClusterKind;
+use torii_cluster::ca_state::{self, CA_KEY};
+use torii_ir::SecretString;
 use torii_resource::kinds::GlobalSecret;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Proposal, Store, View};
@@ -24,6 +31,9 @@ use crate::cross_zone::tunnel::TunnelIdentity;
 /// Serial number of the initial signing key.
 const INITIAL_KEY_SERIAL: u64 = 1;
 const ADMIN_TOKEN: &str = "admin-user-token";
+/// Name of the GlobalSecret with the hash of the first CA's key. Renewed proxy tokens depend on that,
+/// and must outlast a rotation.
+pub(crate) const TOKEN_SEED_SECRET: &str = "token-renewal-seed";
 pub(crate) const ADMIN_TOKEN_FILE: &str = "admin-token";
 
 /// Admin credentials from which the caller creates a CLI context.
@@ -78,17 +88,17 @@ pub enum IdentityError {
         /// Path of the file.
         path: PathBuf,
         /// The underlying I/O error.
-        source: std::io::Error,
+        source: io::Error,
     },
 }
 
 /// The zone's certificates.
 #[derive(Clone, Debug)]
 pub(crate) struct ZoneIdentity {
-    /// The CA certificate as PEM, distributed to proxies and clients.
+    /// The certificate (PEM) of the CA at the start. Clients need [`trust_bundle`].
     pub(crate) ca_pem: String,
-    /// Fingerprint of the CA certificate. Stable for the lifetime of the data directory.
-    pub(crate) fingerprint: String,
+    /// The zone's own certificate.
+    certificate: ReloadableCert,
     /// TLS configuration of the REST port.
     pub(crate) tls: Arc<ServerConfig>,
     /// SANs of the zone's own certificate.
@@ -102,6 +112,60 @@ pub(crate) struct ZoneIdentity {
     pub(crate) tunnel: TunnelIdentity,
     /// Renews the tokens of proxies. All nodes of the zone must have the same.
     pub(crate) token_key: ZoneKey,
+    /// The secret from which `token_key` derives. See [`TOKEN_SEED_SECRET`].
+    pub(crate) token_seed: SecretString,
+}
+
+impl ZoneIdentity {
+    /// Brings the CA's files and the zone's certificate up to date with a rotation in `view`.
+    pub(crate) fn follow_rotation(
+        &self,
+        config: &ZoneConfig,
+        view: &View,
+        now: Timestamp,
+    ) -> Result<(), IdentityError> {
+        save_rotated_ca(config, view)?;
+        let ca = load_ca(config, now)?;
+        let identity = issue_certificate(config, &ca, &self.sans, now)?;
+        Ok(self.certificate.replace(identity)?)
+    }
+}
+
+/// Returns the CA certificates (PEM) that clients must trust. `initial` is [`ZoneIdentity::ca_pem`].
+pub(crate) fn trust_bundle(view: &View, initial: &str) -> String {
+    ca_state::trust_bundle_pem(view, ClusterKind::Zone, initial)
+}
+
+/// Writes the CA's files as the rotation in `view` has them, if there is one.
+fn save_rotated_ca(config: &ZoneConfig, view: &View) -> Result<(), IdentityError> {
+    let Some(rotation) = ca_state::load(view, ClusterKind::Zone) else {
+        return Ok(());
+    };
+    let save = |path: PathBuf, content: String, write: fn(&Path, &[u8]) -> io::Result<()>| {
+        // A start on a full or read-only disk has nothing to write.
+        if fs::read_to_string(&path).is_ok_and(|saved| saved == content) {
+            return Ok(());
+        }
+        write(&path, content.as_bytes()).map_err(|source| IdentityError::File { path, source })
+    };
+    // The store has no key until the second phase of the first rotation.
+    if let Some(key) = ca_state::secret_text(view, CA_KEY) {
+        save(local_ca::key_file(&config.data_dir), key, write_private)?;
+    }
+    let certificate = config.data_dir.join(local_ca::CA_CERTIFICATE);
+    save(certificate, rotation.trust_bundle.bundle(), write_public)
+}
+
+fn issue_certificate(
+    config: &ZoneConfig,
+    ca: &tls::Ca,
+    sans: &[String],
+    now: Timestamp,
+) -> Result<TlsIdentity, TlsError> {
+    let common_name = format!("Torii zone {}", config.name);
+    let sans = sans.iter().map(String::as_str);
+    let issued = ca.issue(&common_name, sans, tls::PERMANENT, now)?;
+    TlsIdentity::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes())
 }
 
 /// Loads the CA from the data directory, creating it on first start.
@@ -113,22 +177,18 @@ pub(crate) fn load_ca(config: &ZoneConfig, now: Timestamp) -> Result<tls::Ca, Lo
 /// Loads the CA, and issues a serving certificate for the configured SANs.
 pub(crate) fn load_identity(
     config: &ZoneConfig,
+    view: &View,
     now: Timestamp,
 ) -> Result<ZoneIdentity, IdentityError> {
+    save_rotated_ca(config, view)?;
     let ca = load_ca(config, now)?;
     let mut sans = vec![config.address.to_string(), "localhost".to_owned()];
     sans.extend(config.san.iter().cloned());
-    let common_name = format!("Torii zone {}", config.name);
-    let issued = ca.issue(
-        &common_name,
-        sans.iter().map(String::as_str),
-        tls::PERMANENT,
-        now,
-    )?;
+    let certificate = ReloadableCert::new(issue_certificate(config, &ca, &sans, now)?)?;
     let tunnel = TunnelIdentity::load_or_create(&config.data_dir, &config.name, &ca, now)?;
-    let identity =
-        tls::TlsIdentity::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes())?;
-    let tls = tls::server_config(identity, ClientAuth::None)?;
+    let tls = tls::reloadable_server_config(certificate.clone(), ClientAuth::None)?;
+    let token_seed = ca_state::secret_text(view, TOKEN_SEED_SECRET)
+        .unwrap_or_else(|| blake3::hash(ca.key_pem().as_bytes()).to_hex().to_string());
     let ca_pem = ca.certificate_pem().to_owned();
     let kuma_certificate = config
         .kuma_certificate
@@ -144,13 +204,14 @@ pub(crate) fn load_identity(
     };
     Ok(ZoneIdentity {
         ca_pem,
-        fingerprint: fingerprint(ca.certificate()),
+        certificate,
         tls,
         sans,
         dataplane_tls,
         kuma_certificate: kuma_certificate.map(Arc::new),
         tunnel,
-        token_key: ZoneKey::new(&config.name, &ca.key_pem()),
+        token_key: ZoneKey::new(&config.name, &token_seed),
+        token_seed: SecretString::new(token_seed),
     })
 }
 
@@ -210,7 +271,7 @@ pub(crate) async fn admin_credentials(
         zone: config.name.clone(),
         address: config.address,
         port: config.api_port,
-        ca_pem: ca_pem.to_owned(),
+        ca_pem: trust_bundle(&view, ca_pem),
         token: token.trim().to_owned(),
     }))
 }
@@ -308,7 +369,8 @@ mod tests {
             kuma_key_file: Some(file.clone()),
             ..ZoneFlags::default()
         };
-        let identity = load_identity(&flags.resolve().unwrap(), clock::now()).unwrap();
+        let identity =
+            load_identity(&flags.resolve().unwrap(), &View::default(), clock::now()).unwrap();
         let files = identity.kuma_certificate.unwrap();
         let renewed = issue();
         assert!(files.reload().unwrap());
@@ -335,9 +397,9 @@ mod tests {
             ..ZoneFlags::default()
         };
         let config = flags.resolve().unwrap();
-        load_identity(&config, clock::now()).unwrap();
+        load_identity(&config, &View::default(), clock::now()).unwrap();
         let ahead = clock::now() + jiff::SignedDuration::from_hours(1000 * 24);
-        let identity = load_identity(&config, ahead).unwrap();
+        let identity = load_identity(&config, &View::default(), ahead).unwrap();
         let roots = tls::certificates_from_pem(identity.ca_pem.as_bytes()).unwrap();
         let client = Arc::new(tls::client_config(&roots, None, &[]).unwrap());
         let (near, far) = tokio::io::duplex(1 << 16);

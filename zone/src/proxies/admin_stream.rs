@@ -2,9 +2,9 @@
 //!
 //! The admin API listens on a private socket, and proxies may be unreachable from the zone. Each
 //! agent therefore keeps a stream open, on which the zone sends one request at a time. The zone also
-//! asks for the time on it, because sidecars have no other stream to their agent.
+//! asks for the time on it and sends its new CAs, because sidecars have no other stream to their agent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,6 +15,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
 use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
+use torii_cluster::ca_rotation::{AppliedWatch, CaClient, CaClientState};
+use torii_cluster::ca_state::{AppliedTrustBundle, CaRotationPhase};
 use torii_core::clock_offset;
 use torii_index::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
@@ -22,7 +24,7 @@ use torii_runtime::clock;
 use torii_status::ClockSkew;
 use torii_status_proto::status::v1::admin_response::Content;
 use torii_status_proto::status::v1::proxy_admin_server::{ProxyAdmin, ProxyAdminServer};
-use torii_status_proto::status::v1::{AdminRequest, AdminResponse};
+use torii_status_proto::status::v1::{AdminRequest, AdminResponse, ProxyReport};
 
 use crate::proxies::admission::ProxyAdmission;
 use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};
@@ -44,15 +46,80 @@ const ENVELOPE_BYTES: usize = 1 << 10;
 type PageResult = Result<Vec<u8>, String>;
 type RequestQueue = mpsc::Sender<(AdminRequest, oneshot::Sender<PageResult>)>;
 
-/// The request queues of the agents' streams, oldest first. Clones share the same queues.
+/// The streams of the agents. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AdminStreams(Arc<Mutex<BTreeMap<ProxyId, Vec<RequestQueue>>>>);
+pub(crate) struct AdminStreams(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The request queues of each proxy, oldest first.
+    queues: BTreeMap<ProxyId, Vec<RequestQueue>>,
+    /// The digest of the trust bundle with which the last rotation began.
+    digest: String,
+    /// The IDs of the proxies that have saved that bundle.
+    trusting: BTreeSet<String>,
+}
 
 impl AdminStreams {
+    /// Returns the expected proxies as the clients of a CA rotation.
+    pub(crate) fn ca_clients(&self, proxies: Vec<ProxyReport>) -> Vec<CaClient> {
+        let state = self.lock();
+        let mut clients = Vec::new();
+        for proxy in proxies {
+            clients.push(CaClient {
+                trust_bundle_digest: if state.trusting.contains(&proxy.id) {
+                    state.digest.clone()
+                } else {
+                    String::new()
+                },
+                state: if proxy.agent_version.starts_with("kuma-dp ") {
+                    CaClientState::Kuma
+                } else if proxy.connected {
+                    CaClientState::Connected
+                } else {
+                    CaClientState::Disconnected
+                },
+                name: proxy.id,
+            });
+        }
+        clients
+    }
+
+    /// Sends the zone's CAs to an agent, and records whether it has saved them.
+    async fn send_trust_bundle(
+        &self,
+        stream: &mut AuxStream<AdminResponse>,
+        sender: &AuxSender<AdminRequest>,
+        applied: &AppliedTrustBundle,
+    ) -> Result<(), Status> {
+        let request = AdminRequest {
+            trust_bundle: serde_json::json!(applied.rotation.trust_bundle).to_string(),
+            // An older agent returns the statistics that match.
+            filter: "^$".to_owned(),
+            ..AdminRequest::default()
+        };
+        let response = exchange(stream, sender, request).await?;
+        if applied.rotation.phase != CaRotationPhase::Trust {
+            return Ok(());
+        }
+        let mut state = self.lock();
+        if state.digest != applied.digest {
+            state.digest.clone_from(&applied.digest);
+            state.trusting.clear();
+        }
+        let id = stream.id().to_string();
+        if response == Some(Content::TrustBundleDigest(applied.digest.clone())) {
+            state.trusting.insert(id);
+        } else {
+            state.trusting.remove(&id);
+        }
+        Ok(())
+    }
+
     /// Fetches a page from a proxy's Envoy. Returns `None` if the proxy has no stream.
     pub(crate) async fn fetch(&self, id: &ProxyId, request: AdminRequest) -> Option<PageResult> {
         // An older stream may belong to a process that was replaced.
-        let queue = self.lock().get(id)?.last()?.clone();
+        let queue = self.lock().queues.get(id)?.last()?.clone();
         let (reply, response) = oneshot::channel();
         if queue.try_send((request, reply)).is_err() {
             return Some(Err("too many requests are waiting for it".to_owned()));
@@ -70,13 +137,22 @@ impl AdminStreams {
         mut stream: AuxStream<AdminResponse>,
         sender: AuxSender<AdminRequest>,
         health: TrafficHealth,
+        mut trust: AppliedWatch,
     ) -> Result<(), Status> {
         let (queue, mut requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
-        let _registration = Registration::new(self, stream.id().clone(), queue);
+        let _registration = Registration::new(self.clone(), stream.id().clone(), queue);
         let mut measure_at = Instant::now() + CLOCK_INTERVAL;
         let mut reports_time = true;
+        trust.mark_changed();
         loop {
             let (request, reply) = tokio::select! {
+                Ok(()) = trust.changed() => {
+                    let applied = trust.borrow_and_update().clone();
+                    if let Some(applied) = applied {
+                        self.send_trust_bundle(&mut stream, &sender, &applied).await?;
+                    }
+                    continue;
+                }
                 Some(pending) = requests.recv() => pending,
                 () = sleep_until(measure_at), if reports_time => {
                     let offset = measure_clock(&mut stream, &sender).await?;
@@ -95,13 +171,13 @@ impl AdminStreams {
             let _ = match exchange(&mut stream, &sender, request).await? {
                 Some(Content::Page(page)) => reply.send(Ok(page)),
                 Some(Content::Error(reason)) => reply.send(Err(reason)),
-                Some(Content::Node(_) | Content::TimeUnixMs(_)) | None => return Ok(()),
+                _ => return Ok(()),
             };
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ProxyId, Vec<RequestQueue>>> {
-        // The map is consistent after every statement, so poisoning can be ignored.
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // The state is consistent after every statement, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -152,16 +228,20 @@ struct Registration {
 
 impl Registration {
     fn new(streams: AdminStreams, id: ProxyId, queue: RequestQueue) -> Self {
-        let mut all = streams.lock();
-        all.entry(id.clone()).or_default().push(queue.clone());
-        drop(all);
+        let mut state = streams.lock();
+        state
+            .queues
+            .entry(id.clone())
+            .or_default()
+            .push(queue.clone());
+        drop(state);
         Self { streams, id, queue }
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let mut all = self.streams.lock();
+        let all = &mut self.streams.lock().queues;
         if let Some(queues) = all.get_mut(&self.id) {
             queues.retain(|queue| !queue.same_channel(&self.queue));
             if queues.is_empty() {
@@ -176,6 +256,7 @@ impl Drop for Registration {
 pub(crate) struct AdminStreamService {
     admission: ProxyAdmission,
     streams: AdminStreams,
+    trust: AppliedWatch,
 }
 
 impl AdminStreamService {
@@ -183,9 +264,14 @@ impl AdminStreamService {
     pub(crate) fn server(
         admission: ProxyAdmission,
         streams: AdminStreams,
+        trust: AppliedWatch,
     ) -> ProxyAdminServer<Self> {
-        ProxyAdminServer::new(Self { admission, streams })
-            .max_decoding_message_size(MAX_ADMIN_PAGE_BYTES + ENVELOPE_BYTES)
+        ProxyAdminServer::new(Self {
+            admission,
+            streams,
+            trust,
+        })
+        .max_decoding_message_size(MAX_ADMIN_PAGE_BYTES + ENVELOPE_BYTES)
     }
 }
 
@@ -203,7 +289,8 @@ impl ProxyAdmin for AdminStreamService {
         };
         let streams = self.streams.clone();
         let health = self.admission.engine.traffic_health.clone();
-        let handler = |stream, sender| streams.serve(stream, sender, health);
+        let trust = self.trust.clone();
+        let handler = |stream, sender| streams.serve(stream, sender, health, trust);
         self.admission
             .serve_aux_stream("admin", request, node, handler)
     }

@@ -13,11 +13,10 @@ use torii_proto::envoy::service::load_stats::v3::load_reporting_service_server::
 use torii_runtime::grpc_limits::limit_streams;
 use torii_runtime::{Readiness, RejectionLog, Shutdown};
 
-use super::Components;
 use super::stream_gates::{pause_periodically, refuse_until_ready, refuse_until_restored};
+use super::{Components, Node};
 use crate::health::endpoint_health::LrsService;
 use crate::health::hds::HdsService;
-use crate::pki::identity::ZoneIdentity;
 use crate::proxies::admin_stream::AdminStreamService;
 use crate::proxies::admission::{NAME_RELEASE_TIMEOUT, ProxyAdmission, RestartedProxies};
 use crate::proxies::bootstrap::{self, Bootstrap};
@@ -31,10 +30,11 @@ impl Components {
     /// Returns the router of the data plane port: bootstrap, ADS, LRS, HDS and the agents' streams.
     pub(super) fn dataplane_router(
         &self,
-        identity: ZoneIdentity,
+        node: &Node,
         readiness: Readiness,
         shutdown: &Shutdown,
     ) -> Router {
+        let identity = node.identity.clone();
         let kds_client = self.kds_client.clone();
         let config = kds_client.config;
         let may_lack_state = !replica::has_synced(&kds_client.store.view())
@@ -109,7 +109,8 @@ impl Components {
         let tokens = ProxyTokenService::server(admission.clone());
         let streams = streams.add_service(tokens);
         let admin_streams = kds_client.queries.admin_streams;
-        let admin = AdminStreamService::server(admission.clone(), admin_streams);
+        let admin =
+            AdminStreamService::server(admission.clone(), admin_streams, node.ca.subscribe());
         let streams = streams.add_service(admin).prepare().into_axum_router();
         let streams = limit_streams(streams, "dataplane", stream_quota);
         let mut streams = require_authentication(streams, admission, rejections.clone());

@@ -8,7 +8,9 @@ use torii_api::rest_certificate::{self, CertificateRole};
 use torii_api::{OidcProviders, TokenKeys};
 use torii_audit::AuditLog;
 use torii_auth::tls::CertificateFiles;
-use torii_auth::{local_ca, token};
+use torii_auth::{TrustBundle, local_ca, token};
+use torii_cluster::ca_rotation::{CaNode, watch_ca_rotation};
+use torii_cluster::{ClusterKind, ca_state};
 use torii_resource::Revision;
 use torii_runtime::{Readiness, Shutdown, TaskRule, Tasks, clock, core_dumps, fd_limit};
 use torii_store::{Store, StoreConfig};
@@ -22,7 +24,7 @@ use crate::cluster::{self, ZoneCluster};
 use crate::config::ZoneConfig;
 use crate::cross_zone::vip_cidr;
 use crate::metrics;
-use crate::pki::identity::{self, ZoneAdminCredentials, ZoneIdentity};
+use crate::pki::identity::{self, IdentityError, ZoneAdminCredentials, ZoneIdentity};
 use crate::ports::ZonePorts;
 use crate::storage::{local_state, replica};
 
@@ -31,6 +33,7 @@ pub(super) struct Node {
     pub(super) config: Arc<ZoneConfig>,
     pub(super) cluster: Option<ZoneCluster>,
     pub(super) identity: ZoneIdentity,
+    pub(super) ca: CaNode,
     pub(super) keys: TokenKeys,
     pub(super) audit_log: AuditLog,
     pub(super) oidc_providers: OidcProviders,
@@ -41,7 +44,7 @@ pub(super) struct Node {
 }
 
 /// Runs a zone control plane until `shutdown`. Calls `on_credentials` with the initial admin
-/// credentials if they are still current.
+/// credentials if they are still current, and `on_rotation` with its CAs whenever a rotation changes them.
 ///
 /// # Errors
 /// Fails if the zone cannot start. A component that fails later stops the process through
@@ -50,6 +53,7 @@ pub async fn run(
     config: ZoneConfig,
     shutdown: Shutdown,
     on_credentials: impl FnOnce(&ZoneAdminCredentials),
+    on_rotation: impl Fn(&TrustBundle) + Send + Sync + 'static,
 ) -> Result<(), ZoneStartError> {
     fd_limit::raise_limit();
     core_dumps::disable();
@@ -60,6 +64,7 @@ pub async fn run(
         telemetry,
         shutdown,
         on_credentials,
+        on_rotation,
     ))
     .await
 }
@@ -70,6 +75,7 @@ pub(super) async fn run_node(
     telemetry: Metrics,
     shutdown: Shutdown,
     on_credentials: impl FnOnce(&ZoneAdminCredentials),
+    on_rotation: impl Fn(&TrustBundle) + Send + Sync + 'static,
 ) -> Result<(), ZoneStartError> {
     let oidc_providers = OidcProviders::load(config.oidc_config.as_deref())?;
     let api_certificate = rest_certificate::load(
@@ -115,6 +121,10 @@ pub(super) async fn run_node(
     };
     let node = Node {
         config: Arc::clone(&config),
+        ca: match &cluster {
+            Some(cluster) => CaNode::of_member(&cluster.members, config.node_dir()),
+            None => CaNode::of_single_zone(&store, &identity.ca_pem),
+        },
         cluster,
         keys: TokenKeys::for_zone(&store, &identity.token_key),
         identity,
@@ -124,7 +134,7 @@ pub(super) async fn run_node(
         telemetry,
         backed_up: watch::Sender::default(),
     };
-    node.spawn_tasks(&store, &tasks);
+    node.spawn_tasks(&store, &tasks, on_rotation);
     ports.serve(
         &tasks,
         &node.identity.tls,
@@ -168,8 +178,11 @@ async fn prepare(
         cluster::wait_until_voter(store).await;
         cluster::identity::receive(store, &config.data_dir).await?;
     }
-    let identity = identity::load_identity(config, clock::now())?;
     if is_alone {
+        // Whoever provides the token file may first need the CA certificate.
+        if !local_ca::exists(&config.data_dir) && !replica::has_synced(&store.view()) {
+            identity::load_ca(config, clock::now()).map_err(IdentityError::from)?;
+        }
         // A zone with cached configuration starts even with a bad token file. The file is read again
         // on every connection.
         if let Some(path) = &config.token_file
@@ -181,6 +194,8 @@ async fn prepare(
         let networks = HostInfo::detect_networks();
         vip_cidr::apply(config, store, &networks, restored, clock::now()).await?;
     }
+    // This follows the restore, which can bring a rotation of the CA.
+    let identity = identity::load_identity(config, &store.view(), clock::now())?;
     let credentials = identity::admin_credentials(config, &identity.ca_pem, store, clock::now());
     if let Some(credentials) = credentials.await? {
         on_credentials(&credentials);
@@ -195,7 +210,12 @@ async fn prepare(
 }
 
 impl Node {
-    fn spawn_tasks(&self, store: &Store, tasks: &Tasks) {
+    fn spawn_tasks(
+        &self,
+        store: &Store,
+        tasks: &Tasks,
+        on_rotation: impl Fn(&TrustBundle) + Send + Sync + 'static,
+    ) {
         let config = &self.config;
         let save_local_state = local_state::run(
             store.clone(),
@@ -204,6 +224,17 @@ impl Node {
             self.backed_up.clone(),
         );
         tasks.spawn_loop("local state file", save_local_state);
+        let rotation = watch_ca_rotation(self.ca.clone(), {
+            let (identity, config) = (self.identity.clone(), Arc::clone(config));
+            move |view| {
+                identity.follow_rotation(&config, view, clock::now())?;
+                if let Some(rotation) = ca_state::load(view, ClusterKind::Zone) {
+                    on_rotation(&rotation.trust_bundle);
+                }
+                Ok(())
+            }
+        });
+        tasks.spawn_loop("CA rotation", rotation);
         self.oidc_providers.spawn_discovery(tasks);
         if let Some(files) = self.api_certificate.clone() {
             CertificateRole::Rest.spawn_reload(tasks, files);

@@ -54,7 +54,7 @@ impl TestNode {
         let shutdown = Shutdown::new();
         let signal = shutdown.clone();
         let task = tokio::task::spawn_blocking(move || {
-            let running = Box::pin(run_node(config, METRICS.clone(), signal, |_| {}));
+            let running = Box::pin(run_node(config, METRICS.clone(), signal, |_| {}, |_| {}));
             Runtime::new().unwrap().block_on(running).unwrap();
         });
         self.running = Some((shutdown, task));

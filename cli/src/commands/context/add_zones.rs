@@ -84,11 +84,12 @@ impl AddZones {
         };
         RestClient::new(&ControlPlaneTarget::from_context(&context, Path::new("."))?)?;
         ContextFile::update(&self.connection.path(), |file| {
-            // A zone must not replace the context of another control plane by choosing its name.
+            // A zone must not replace the context of another control plane by choosing its name. One that has
+            // rotated its CA has the same addresses.
             if file
                 .contexts
                 .get(zone)
-                .is_some_and(|old| old.ca != context.ca)
+                .is_some_and(|old| old.ca != context.ca && !old.has_same_addresses(&context))
             {
                 return Err(Failure::Other(format!(
                     "a context with this name has another CA; rename it, or run `torii context delete {zone}`"

@@ -64,13 +64,17 @@ impl Run {
             return Ok(Exit::Success);
         }
         let data_dir = config.data_dir.clone();
+        let on_rotation = {
+            let (data_dir, file) = (data_dir.clone(), self.server.context_file.clone());
+            move |bundle: &_| initial_context::follow_rotation(&data_dir, file.clone(), bundle)
+        };
         let on_first_start = |admin: &ZoneAdminCredentials| {
             let context =
                 initial_context::build(&[admin.address], admin.port, &admin.ca_pem, &admin.token);
             let name = initial_context::zone_name(&admin.zone);
             initial_context::save(&data_dir, self.server.context_file, name, &context);
         };
-        torii_zone::run(config, shutdown.clone(), on_first_start)
+        torii_zone::run(config, shutdown.clone(), on_first_start, on_rotation)
             .await
             .map_err(|error| Failure::Other(error.to_string()))?;
         exit_status(&shutdown)

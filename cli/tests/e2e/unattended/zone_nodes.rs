@@ -102,6 +102,56 @@ async fn gateway_is_served_after_failover_and_without_quorum() {
     deployment.stop().await;
 }
 
+/// Rotates the CA of zone `east`, and returns the new bundle.
+async fn rotate_ca(deployment: &LocalDeployment) -> String {
+    let zone_ca = async |flag| deployment.torii_in("east", &["zone", "ca", flag], "").await;
+    let before = zone_ca("--bundle").await.unwrap();
+    zone_ca("--rotate").await.unwrap();
+    let after = zone_ca("--bundle").await.unwrap();
+    assert!(after.matches("BEGIN").count() == 1 && !before.contains(&after));
+    after
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn gateway_follows_rotations_of_zone_ca_without_new_file() {
+    let deployment = start().await;
+    let layout = deployment.layout();
+    let first = &deployment.zone("east").unwrap().control_plane;
+    let gateway = deployment.gateway("east").unwrap();
+    let initial = layout.file("initial-ca.crt");
+    fs::copy(layout.zone_ca("east"), &initial).unwrap();
+    gateway.set_flag("--ca-cert-file", initial.to_str().unwrap());
+
+    gateway.stop().await;
+    let rotate = ["zone", "ca", "--rotate", "--timeout", "2s"];
+    let blocked = deployment.torii_in("east", &rotate, "").await.unwrap_err();
+    let expected = "proxy default/gateway-east is not connected";
+    assert!(blocked.to_string().contains(expected), "{blocked}");
+    gateway.start().await.unwrap();
+    let resumed = ["zone", "ca", "--rotate"];
+    deployment.torii_in("east", &resumed, "").await.unwrap();
+
+    // This restarts the zone and the gateway, and the new nodes must get the second CA.
+    let nodes = grow(&deployment).await;
+    let bundle = rotate_ca(&deployment).await;
+    first.kill9().await;
+    gateway.restart().await.unwrap();
+    change_route(&deployment, "rotated").await;
+    // Nobody has used this context during the rotation.
+    let status = deployment.torii_in("c", &["zone", "ca"], "").await.unwrap();
+    assert!(status.contains("complete"), "{status}");
+    wait_until("every node has only the new CA", DEADLINE, || async {
+        let read = |node| fs::read_to_string(layout.zone_ca(node)).unwrap();
+        let files = ["b", "c"].map(read);
+        let is_current = files.iter().all(|file| file.trim() == bundle.trim());
+        is_current.then_some(()).ok_or_else(|| files.concat())
+    })
+    .await
+    .unwrap();
+    deployment.stop().await;
+}
+
 /// Returns the median time from the start of a write to the global control plane until Envoy serves it.
 async fn propagation(deployment: &LocalDeployment) -> Duration {
     let client = deployment.client().unwrap();

@@ -122,7 +122,7 @@ fn subject(mesh: String, name: String, request: &AuthenticatedRequest) -> Result
         used_only: request.parameter("usedonly") != Some("false"),
         filter: filter.to_owned(),
         include_eds: false,
-        time: false,
+        ..AdminRequest::default()
     });
     Ok(Subject::Admin(AdminQuery {
         mesh,

@@ -18,11 +18,11 @@ pub struct ZoneKey {
 }
 
 impl ZoneKey {
-    /// Derives the key from that of the zone's CA, which all of its nodes and its backups have.
-    pub fn new(zone: &str, ca_key_pem: &str) -> Self {
+    /// Derives the key from a secret that all of the zone's nodes and its backups have.
+    pub fn new(zone: &str, secret: &str) -> Self {
         Self {
             zone: zone.to_owned(),
-            cipher: TokenCipher::new(&format!("successors in zone {zone}\n{ca_key_pem}")),
+            cipher: TokenCipher::new(&format!("successors in zone {zone}\n{secret}")),
         }
     }
 

@@ -11,9 +11,8 @@ use torii_api::tokens::join::{self, JoinTokenState};
 use torii_api::{AuthenticatedRequest, Problem};
 use torii_auth::tls::Ca;
 use torii_auth::{NodeClaims, duration};
-use torii_proto::kuma::system::v1alpha1::Secret;
+use torii_resource::Kind as _;
 use torii_resource::kinds::GlobalSecret;
-use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::clock;
 use torii_store::{AdminOperation, Member as Peer, Outcome, View};
 
@@ -22,7 +21,7 @@ use super::api_types::{
 };
 use super::{Members, key_fingerprint, plan, to_member};
 use crate::ClusterKind;
-use crate::ca_state::{CA_KEY, ZONE_CA_KEY};
+use crate::ca_state::{self, CA_KEY, ZONE_CA_KEY};
 use crate::init::{CERTIFICATE_VALIDITY, node_sans};
 use crate::node_dir::ClusterMember;
 use crate::peers::member_list;
@@ -186,44 +185,32 @@ impl Members {
 
     /// Returns the certificate (PEM) of the issuing CA in `view`.
     pub fn issuing_ca_pem(&self, view: &View) -> String {
-        let rotation = self.ca_rotation(view);
-        let first = rotation.and_then(|rotation| rotation.trust_bundle.trusted.into_iter().next());
-        first.unwrap_or_else(|| self.node_dir.ca_pem.clone())
+        ca_state::issuing_ca_pem(view, self.kind(), self.initial_ca_pem())
     }
 
     /// Loads the issuing CA and its key.
     fn issuing_ca(&self) -> Result<Ca, Problem> {
-        let key = ResourceKey::of::<GlobalSecret>("", CA_KEY);
         // Read the certificate and the key from the same view, because they change together.
         let view = self.store.view();
         let certificate = self.issuing_ca_pem(&view);
-        if self.kind() == ClusterKind::Zone {
-            let pem = view
-                .metadata_value(ZONE_CA_KEY)
-                .cloned()
-                .unwrap_or_default();
-            return Ca::from_pem(&certificate, &String::from_utf8_lossy(&pem)).map_err(|error| {
-                Problem::conflict(format!(
-                    "the store does not hold the key of the zone's CA: {error}"
-                ))
-            });
-        }
-        let secret = view
-            .get(&key)
-            .cloned()
-            .and_then(|secret| secret.decode::<GlobalSecret>().ok());
-        let key = secret.and_then(|Secret { data }| String::from_utf8(data?).ok());
-        // Before bootstrap, only the bootstrap secrets hold the key.
-        let bootstrap_key = self
-            .node_dir
-            .bootstrap_secrets
-            .as_ref()
-            .map(|secrets| secrets.ca_key.clone());
-        let key = key.or(bootstrap_key).unwrap_or_default();
+        let initial_key = match self.kind() {
+            // Before bootstrap, only the bootstrap secrets hold the key.
+            ClusterKind::Global => {
+                let secrets = self.node_dir.bootstrap_secrets.as_ref();
+                secrets.map(|secrets| secrets.ca_key.clone())
+            }
+            ClusterKind::Zone => {
+                let pem = view.metadata_value(ZONE_CA_KEY);
+                pem.map(|pem| String::from_utf8_lossy(pem).into_owned())
+            }
+        };
+        let key = ca_state::secret_text(&view, CA_KEY).or(initial_key);
+        let key = key.unwrap_or_default();
         Ca::from_pem(&certificate, &key).map_err(|error| {
             Problem::conflict(format!(
-                "{} {CA_KEY} does not hold the key of the cluster CA: {error}. Run `torii global ca --rotate` to generate a new CA",
-                GlobalSecret::DESCRIPTOR.name
+                "{} {CA_KEY} does not hold the key of the cluster CA: {error}. Run `torii {} ca --rotate` to generate a new CA",
+                GlobalSecret::DESCRIPTOR.name,
+                self.kind()
             ))
         })
     }

@@ -1,4 +1,5 @@
-//! Answers the zone's requests for pages of the Envoy admin API, for `torii inspect proxy`.
+//! Answers the zone's requests for pages of the Envoy admin API, for `torii inspect proxy`, and saves
+//! the CAs that the zone sends when it rotates them.
 //!
 //! The zone names a page and never a path, so it cannot reach the endpoints that change Envoy.
 
@@ -20,6 +21,7 @@ use torii_status_proto::status::v1::{AdminPage, AdminRequest, AdminResponse};
 
 use super::{StreamForwarder, ZoneChannel};
 use crate::EnvoyAdmin;
+use crate::credentials::save_trust_bundle;
 
 /// Delay before a stream that ended is opened again.
 const RECONNECT_DELAY: Duration = Duration::from_secs(3);
@@ -53,7 +55,7 @@ async fn serve_stream(
     respond(Content::Node(node.encode_to_vec()))
         .await
         .map_err(closed)?;
-    let mut client = ProxyAdminClient::new(ZoneChannel(forwarder));
+    let mut client = ProxyAdminClient::new(ZoneChannel(Arc::clone(&forwarder)));
     let mut requests = client
         .stream_admin_requests(ReceiverStream::new(queue))
         .await?
@@ -62,6 +64,20 @@ async fn serve_stream(
         if request.time {
             let now = clock::now().as_millisecond();
             respond(Content::TimeUnixMs(now)).await.map_err(closed)?;
+            continue;
+        }
+        if !request.trust_bundle.is_empty() {
+            let state_dir = forwarder.cache.state_dir().clone();
+            let save = move || save_trust_bundle(&state_dir, &request.trust_bundle);
+            let saved = tokio::task::spawn_blocking(save).await;
+            let content = match saved.unwrap_or_else(|error| Err(error.into())) {
+                Ok(digest) => Content::TrustBundleDigest(digest),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to save the zone's new CA; write it to --ca-cert-file");
+                    Content::Error(error.to_string())
+                }
+            };
+            respond(content).await.map_err(closed)?;
             continue;
         }
         let path = path(&request);

@@ -123,11 +123,15 @@ fn read_context(file: &Path) -> Result<ControlPlaneTarget, ContextError> {
 }
 
 /// Returns the path and PEM contents of the trust bundle of the node next to a context file.
-/// `None` if there is no node directory.
+/// A zone without a peer port has no node directory.
 pub(super) fn node_trust_bundle(context: &Path) -> Option<(PathBuf, String)> {
-    let file = context.with_file_name("node").join(CA_CERTIFICATE);
-    let pem = fs::read_to_string(&file).ok()?;
-    Some((file, pem))
+    let in_node_dir = context.with_file_name("node").join(CA_CERTIFICATE);
+    for file in [in_node_dir, context.with_file_name(CA_CERTIFICATE)] {
+        if let Ok(pem) = fs::read_to_string(&file) {
+            return Some((file, pem));
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Handles CA rotation of the global control plane (`torii global ca --rotate`, decision 004).
+//! Handles the CA rotation of a control plane (`torii global ca --rotate` and `torii zone ca --rotate`, decision 004).
 //!
 //! The context file has only the initial CA. The node directory next to it has the current trust
 //! bundle, including rotations that happened while this process was not running.
@@ -14,7 +14,7 @@ impl ConnectedControlPlane {
         matches!(current, Some(Ok(current)) if current != self.ca)
     }
 
-    /// Reports that this client trusts the bundle with `digest`. The global control plane waits for
+    /// Reports that this client trusts the bundle with `digest`. The control plane waits for
     /// this before it presents a certificate from a new CA. Without a node directory the client
     /// cannot load new CAs, so it reports nothing and the operator is warned that it would be cut
     /// off.

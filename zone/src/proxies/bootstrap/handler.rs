@@ -30,6 +30,7 @@ use torii_runtime::{PeerInfo, PreauthBodyReader, RejectionLog, blocking_pool, cl
 use super::config::{BootstrapProxyType, Settings, build_bootstrap};
 use super::request::{BootstrapCaller, BootstrapRequest, proxy_id};
 use crate::cluster::forward::ForwardedRequest;
+use crate::pki::identity::trust_bundle;
 use crate::proxies::admission::{ProxyAdmission, parse_resource};
 use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, check_token_subject};
 use crate::proxies::token_exchange::TokenExchange;
@@ -197,7 +198,8 @@ impl Bootstrap {
         let ca = if request.ca_cert.is_empty() {
             // With both, the proxy keeps working when the zone changes to its own certificate.
             let kuma = self.kuma_certificate.as_ref();
-            kuma.map_or_else(String::new, |files| files.chain_pem()) + &self.ca_pem
+            let bundle = trust_bundle(&self.admission.store.view(), &self.ca_pem);
+            kuma.map_or_else(String::new, |files| files.chain_pem()) + &bundle
         } else {
             request.ca_cert.clone()
         };

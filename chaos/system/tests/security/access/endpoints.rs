@@ -669,19 +669,19 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         Action::ReadResource(Access::Admin),
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::GET,
         "/torii/ca",
         Action::ReadScopedStatus,
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::POST,
         "/torii/ca",
         Action::ManageMembers,
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::POST,
         "/torii/ca/ack",
         Action::ReadScopedStatus,

@@ -1,9 +1,11 @@
-//! `torii global ca`.
+//! `torii global ca` and `torii zone ca`.
 
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use torii_global::ca_rotation::{CaRotationPhase, CaRotationRequest, CaStatus};
+use torii_api_types::ca::{CaRotationPhase, CaRotationRequest, CaStatus};
+use torii_api_types::status::ControlPlaneRole;
+use torii_cluster::ClusterKind;
 
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
@@ -11,7 +13,7 @@ use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
 use torii_resource::duration::DurationArg;
 
-const EXAMPLES: &str = "\
+pub(super) const GLOBAL_EXAMPLES: &str = "\
 Nodes authenticate with certificates from the cluster's CA. Every former node has the CA key, so rotate the CA after
 `torii global members remove`. A rotation has three phases and causes no downtime:
   1. Zones and CLI contexts start trusting the new CA the next time they connect.
@@ -28,12 +30,26 @@ Examples:
   torii global ca --bundle > new.crt                export the trust bundle for Kuma zones and other clients
   torii global ca --rotate --assume-trusted kuma-1  resume after updating the CA file of zone kuma-1";
 
+pub(super) const ZONE_EXAMPLES: &str = "\
+Proxies, CLI contexts and the zone's nodes verify the zone with its CA. Every former node has the CA key, so rotate the
+CA after `torii zone members remove`. A rotation has three phases and causes no downtime:
+  1. Proxies and CLI contexts start trusting the new CA.
+  2. Nodes switch to certificates from the new CA.
+  3. The old CA is retired.
+If a client does not trust the new CA yet, the command lists it and stops. Run the command again to resume.
+
+`kuma-dp` reads its CA file only at its start. Update that file with the output of --bundle, restart it, and then confirm
+the proxy with --assume-trusted MESH/NAME.
+
+Examples:
+  torii zone ca --context east                     show the rotation phase and what it is waiting for
+  torii zone ca --context east --rotate            start or resume a rotation
+  torii zone ca --context east --bundle > ca.crt   export the trust bundle for new proxies";
+
 /// Interval between polls of the rotation.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Show or rotate the global control plane's CA
 #[derive(Args, Debug)]
-#[command(after_help = EXAMPLES)]
 pub(super) struct CaCommand {
     /// Start or resume a CA rotation
     #[arg(long)]
@@ -44,7 +60,7 @@ pub(super) struct CaCommand {
     #[arg(long, requires = "rotate")]
     force: bool,
 
-    /// Zone or user whose CA file already has the new bundle (repeatable)
+    /// Zone, proxy or user whose CA file already has the new bundle (repeatable)
     #[arg(long, value_name = "NAME", requires = "rotate")]
     assume_trusted: Vec<String>,
 
@@ -66,21 +82,28 @@ pub(super) struct CaCommand {
 }
 
 impl CaCommand {
-    pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        if self.rotate {
-            return self.rotate(terminal).await;
-        }
+    pub(super) async fn run(self, kind: ClusterKind, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
+        // Both kinds of control plane have the same endpoints.
+        let is_zone = client.status().await?.role == ControlPlaneRole::Zone;
+        if is_zone != (kind == ClusterKind::Zone) {
+            return Err(Failure::Other(format!(
+                "this is not a {kind} control plane; select its context with --context"
+            )));
+        }
+        if self.rotate {
+            return self.rotate(kind, terminal).await;
+        }
         let status = client.ca_status().await?;
         if self.bundle {
             print(&status.trust_bundle.bundle())?;
         } else {
-            print(&render_status(&status))?;
+            print(&render_status(kind, &status))?;
         }
         Ok(Exit::Success)
     }
 
-    async fn rotate(&self, terminal: Terminal) -> Result<Exit, Failure> {
+    async fn rotate(&self, kind: ClusterKind, terminal: Terminal) -> Result<Exit, Failure> {
         let started = Instant::now();
         let timeout = self.timeout.0;
         // Connected clients update within moments, so force only after the timeout.
@@ -105,9 +128,9 @@ impl CaCommand {
             }
             if started.elapsed() >= limit {
                 return Err(Failure::Other(format!(
-                    "the CA rotation is blocked; run the command again to resume:\n{}\n--force skips zones and users, but not nodes. Skipped clients cannot connect until their CA file has the new \
+                    "the CA rotation is blocked; run the command again to resume:\n{}\n--force skips clients and users, but not nodes. Skipped clients cannot connect until their CA file has the new \
                      bundle. Gateways keep serving.",
-                    render_blockers(&status).trim_end()
+                    render_blockers(kind, &status).trim_end()
                 )));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -124,18 +147,18 @@ const fn describe_phase(phase: Option<CaRotationPhase>) -> &'static str {
     }
 }
 
-fn render_status(status: &CaStatus) -> String {
+fn render_status(kind: ClusterKind, status: &CaStatus) -> String {
     format!(
         "{}\n{}",
         describe_phase(status.phase),
-        render_blockers(status)
+        render_blockers(kind, status)
     )
 }
 
 /// Lists what blocks the next phase, one line each.
-fn render_blockers(status: &CaStatus) -> String {
+fn render_blockers(kind: ClusterKind, status: &CaStatus) -> String {
     let nodes = status.nodes.iter().map(|node| {
-        format!("node {node} is not ready; start it, or remove it with `torii global members remove` if it is permanently lost")
+        format!("node {node} is not ready; start it, or remove it with `torii {kind} members remove` if it is permanently lost")
     });
     let clients = status.pending_clients.iter().cloned();
     nodes

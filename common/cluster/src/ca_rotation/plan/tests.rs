@@ -2,6 +2,7 @@ use torii_store::{Store, StoreConfig};
 
 use super::*;
 
+const KIND: ClusterKind = ClusterKind::Global;
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 
 fn now() -> Timestamp {
@@ -10,13 +11,13 @@ fn now() -> Timestamp {
 
 /// Returns the members that the rotation is waiting for.
 fn unready_members(view: &View) -> Vec<String> {
-    let applied = ca_state::load(view).unwrap().into_applied();
+    let applied = ca_state::load(view, KIND).unwrap().into_applied();
     pending_nodes(view, &applied, MEMBERS.into_iter())
 }
 
 /// Records that `node` applied the current bundle and presents a certificate from `issuer`.
 async fn acknowledge(store: &Store, node: &str, issuer: &str) {
-    let applied = ca_state::load(&store.view()).unwrap().into_applied();
+    let applied = ca_state::load(&store.view(), KIND).unwrap().into_applied();
     let (metadata_key, value) = node_ack(node, &applied, issuer);
     let proposal = Proposal {
         metadata: [(metadata_key, Some(value))].into(),
@@ -36,12 +37,12 @@ async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
     let store = Store::open(StoreConfig::single("a", dir.path()), None)
         .await
         .unwrap();
-    let old = Ca::generate(torii_cluster::init::CA_NAME, now()).unwrap();
+    let old = Ca::generate(crate::init::CA_NAME, now()).unwrap();
     let new = Ca::generate(&next_ca_name(now()), now()).unwrap();
-    let old_name = torii_cluster::init::CA_NAME;
+    let old_name = crate::init::CA_NAME;
     let new_name = next_ca_name(now());
 
-    let start = start_trust_phase(&store.view(), old.certificate_pem(), &new);
+    let start = start_trust_phase(&store.view(), KIND, old.certificate_pem(), &new);
     store.propose(start.clone()).await.unwrap();
     assert!(
         store.propose(start).await.is_err(),
@@ -52,10 +53,10 @@ async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
         acknowledge(&store, node, old_name).await;
     }
     assert!(unready_members(&store.view()).is_empty());
-    let trust_phase = ca_state::load(&store.view()).unwrap();
+    let trust_phase = ca_state::load(&store.view(), KIND).unwrap();
     assert_eq!(trust_phase.clone().into_applied().issuer, old_name);
 
-    let reissue = start_reissue_phase(&store.view(), trust_phase.clone()).unwrap();
+    let reissue = start_reissue_phase(&store.view(), KIND, trust_phase.clone()).unwrap();
     store.propose(reissue.clone()).await.unwrap();
     assert!(
         store.propose(reissue).await.is_err(),
@@ -64,7 +65,7 @@ async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
     let view = store.view();
     assert_eq!(secret(&view, CA_KEY), Some(new.key_pem().into_bytes()));
     assert_eq!(secret(&view, NEXT_CA_KEY), None);
-    let reissue = ca_state::load(&view).unwrap();
+    let reissue = ca_state::load(&view, KIND).unwrap();
     assert_eq!(reissue.clone().into_applied().issuer, new_name);
     assert_eq!(
         unready_members(&view),
@@ -75,11 +76,11 @@ async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
     assert_eq!(unready_members(&store.view()), ["b", "c"]);
 
     store
-        .propose(complete_rotation(&store.view(), reissue).unwrap())
+        .propose(complete_rotation(&store.view(), KIND, reissue).unwrap())
         .await
         .unwrap();
     let view = store.view();
-    let completed = ca_state::load(&view).unwrap();
+    let completed = ca_state::load(&view, KIND).unwrap();
     assert_eq!(completed.trust_bundle.trusted, [new.certificate_pem()]);
     assert_eq!(
         completed.trust_bundle.retired,
@@ -103,7 +104,8 @@ fn pending_clients_lists_zones_and_users_that_would_lose_access() {
         zone("old", "torii", true, ""),
         zone("away", "torii", false, "another"),
         zone("kuma", "kuma", true, ""),
-    ];
+    ]
+    .map(CaClient::from);
     let token = |name: &str, kind: &str, revoked: bool| TokenRecord {
         id: format!("id-{name}"),
         kind: kind.to_owned(),
@@ -121,7 +123,7 @@ fn pending_clients_lists_zones_and_users_that_would_lose_access() {
         token("thief", "user", true),
         token("east", "zone", false),
     ];
-    let lines = pending_clients(&View::default(), "digest", &zones, &tokens);
+    let lines = pending_clients(&View::default(), KIND, "digest", &zones, &tokens);
     let prefix = [
         "zone old has not",
         "zone away is not",

@@ -1,4 +1,4 @@
-//! Computes CA rotation phase transitions and finds the nodes, zones and users that block them.
+//! Computes CA rotation phase transitions and finds the nodes, clients and users that block them.
 //! Pure: no I/O, clock or randomness.
 
 use std::collections::BTreeMap;
@@ -11,14 +11,15 @@ use torii_api::tokens::token_records::TokenRecord;
 use torii_api_types::status::{ReportedZone, ZoneKind};
 use torii_auth::tls::{Ca, TlsError, certificates_from_pem, fingerprint};
 use torii_auth::{TokenKind, TrustBundle};
-use torii_cluster::ca_state::CA_KEY;
-use torii_cluster::ca_state::{
-    self, AppliedTrustBundle, CaRotation, CaRotationPhase, rotation_key,
-};
 use torii_proto::kuma::system::v1alpha1 as system;
-use torii_resource::kinds::{Config, GlobalSecret, TRUST_BUNDLE_CONFIG};
+use torii_resource::kinds::{Config, GlobalSecret};
 use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Proposal, View};
+
+use crate::ClusterKind;
+use crate::ca_state::{
+    self, AppliedTrustBundle, CA_KEY, CaRotation, CaRotationPhase, ZONE_CA_KEY, rotation_key,
+};
 
 /// Name of the GlobalSecret that holds the key of the next CA.
 const NEXT_CA_KEY: &str = "cluster-ca-key-next";
@@ -28,14 +29,51 @@ const NODE_PREFIX: &str = "authorities/node/";
 /// Metadata key prefix, followed by a user token ID. The value is the digest of the bundle that the
 /// user's context trusts.
 const USER_PREFIX: &str = "authorities/user/";
-/// Metadata key prefix, followed by a zone or user name. The value is the digest of the bundle that
+/// Metadata key prefix, followed by the name of a client or user. The value is the digest of the bundle that
 /// an operator installed by hand.
 const ASSUMED_PREFIX: &str = "authorities/informed/";
 
-/// Returns the keys of the CA resources. They belong to this cluster's nodes, so a restore must not
-/// replace them.
-pub(crate) fn ca_resource_keys() -> Vec<ResourceKey> {
-    vec![secret_key(CA_KEY), secret_key(NEXT_CA_KEY), rotation_key()]
+/// A zone of a global control plane, or a proxy of a zone.
+#[derive(Clone, Debug)]
+pub struct CaClient {
+    /// The name of the zone, or the ID of the proxy.
+    pub name: String,
+    /// The digest of the trust bundle that it has saved. Empty if it has none.
+    pub trust_bundle_digest: String,
+    /// Whether it can get a bundle.
+    pub state: CaClientState,
+}
+
+/// Whether a client can get a new trust bundle from its control plane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CaClientState {
+    /// It gets the bundle at once.
+    Connected,
+    /// It gets the bundle when it reconnects.
+    Disconnected,
+    /// It is one of Kuma's programs, which only read their CA file.
+    Kuma,
+}
+
+impl From<ReportedZone> for CaClient {
+    fn from(zone: ReportedZone) -> Self {
+        Self {
+            state: match (zone.kind, zone.connected) {
+                (ZoneKind::Kuma, _) => CaClientState::Kuma,
+                (_, Some(true)) => CaClientState::Connected,
+                _ => CaClientState::Disconnected,
+            },
+            name: zone.name,
+            trust_bundle_digest: zone.trust_bundle_digest,
+        }
+    }
+}
+
+/// Returns the keys of the global CA's resources. They belong to this cluster's nodes, so a restore
+/// must not replace them.
+pub fn ca_resource_keys() -> Vec<ResourceKey> {
+    let rotation = rotation_key(ClusterKind::Global);
+    vec![secret_key(CA_KEY), secret_key(NEXT_CA_KEY), rotation]
 }
 
 fn secret_key(name: &str) -> ResourceKey {
@@ -55,18 +93,18 @@ pub(super) fn user_ack(token: &str, digest: &str) -> (String, Bytes) {
     (format!("{USER_PREFIX}{token}"), digest.to_owned().into())
 }
 
-/// Returns the metadata entries for zones and users whose CA file the operator has updated by hand.
+/// Returns the metadata entries for clients and users whose CA file the operator has updated by hand.
 ///
 /// # Errors
-/// Returns the first name that matches neither a zone nor a token.
+/// Returns the first name that matches neither a client nor a token.
 pub(super) fn assume_trusted(
     digest: &str,
     names: &[String],
-    zones: &[ReportedZone],
+    clients: &[CaClient],
     tokens: &[TokenRecord],
 ) -> Result<BTreeMap<String, Option<Bytes>>, String> {
     let is_known = |name: &String| {
-        zones.iter().any(|zone| zone.name == *name)
+        clients.iter().any(|client| client.name == *name)
             || tokens.iter().any(|token| token.name == *name)
     };
     if let Some(unknown) = names.iter().find(|name| !is_known(name)) {
@@ -99,41 +137,52 @@ pub(super) fn pending_nodes<'a>(
     pending.map(str::to_owned).collect()
 }
 
-/// Describes each zone and user that does not trust the new CA yet and would lose access once nodes
+/// Describes each client and user that does not trust the new CA yet and would lose access once nodes
 /// present its certificates.
 pub(super) fn pending_clients(
     view: &View,
+    kind: ClusterKind,
     digest: &str,
-    zones: &[ReportedZone],
+    clients: &[CaClient],
     tokens: &[TokenRecord],
 ) -> Vec<String> {
     let manual_fix = |name: &str| {
         format!(
-            "write the output of `torii global ca --bundle` to its CA file, then confirm with --assume-trusted {name}"
+            "write the output of `torii {kind} ca --bundle` to its CA file, then confirm with --assume-trusted {name}"
         )
     };
     let is_assumed_trusted = |name: &str| {
         let entry = view.metadata_value(&format!("{ASSUMED_PREFIX}{name}"));
         entry.is_some_and(|entry| **entry == *digest.as_bytes())
     };
-    let zones = zones
-        .iter()
-        .filter(|zone| zone.trust_bundle_digest != digest && !is_assumed_trusted(&zone.name)).map(|zone| match (zone.kind, zone.connected) {
-        (ZoneKind::Kuma, _) => format!(
-            "zone {} runs Kuma and cannot update its trust bundle automatically: {}",
-            zone.name,
-            manual_fix(&zone.name)
-        ),
-        (_, Some(true)) => format!(
-            "zone {} has not acknowledged the new CA. Upgrade it if it runs an older version, or {}",
-            zone.name,
-            manual_fix(&zone.name)
-        ),
-        _ => format!(
-            "zone {} is not connected and will receive the new CA when it reconnects. If it is decommissioned, delete Zone {}",
-            zone.name, zone.name
-        ),
-    });
+    let noun = match kind {
+        ClusterKind::Global => "zone",
+        ClusterKind::Zone => "proxy",
+    };
+    let mut pending = Vec::new();
+    for CaClient {
+        name,
+        trust_bundle_digest,
+        state,
+    } in clients
+    {
+        if trust_bundle_digest == digest || is_assumed_trusted(name) {
+            continue;
+        }
+        pending.push(match state {
+            CaClientState::Kuma => format!(
+                "{noun} {name} runs Kuma and cannot update its trust bundle automatically: {}",
+                manual_fix(name)
+            ),
+            CaClientState::Connected => format!(
+                "{noun} {name} has not acknowledged the new CA. Check its log, or {}",
+                manual_fix(name)
+            ),
+            CaClientState::Disconnected => format!(
+                "{noun} {name} is not connected and will receive the new CA when it reconnects. If it is decommissioned, delete it"
+            ),
+        });
+    }
     let user = TokenKind::User.to_string();
     let tokens = tokens.iter().filter(|token| {
         let entry = view.metadata_value(&format!("{USER_PREFIX}{}", token.id));
@@ -150,12 +199,18 @@ pub(super) fn pending_clients(
             manual_fix(&token.name)
         )
     });
-    zones.chain(tokens).collect()
+    pending.extend(tokens);
+    pending
 }
 
 /// Starts the `Trust` phase, which adds the new CA to the bundle after the current CA (PEM).
-pub(super) fn start_trust_phase(view: &View, current: &str, new: &Ca) -> Proposal {
-    let retired = ca_state::load(view).map(|previous| previous.trust_bundle.retired);
+pub(super) fn start_trust_phase(
+    view: &View,
+    kind: ClusterKind,
+    current: &str,
+    new: &Ca,
+) -> Proposal {
+    let retired = ca_state::load(view, kind).map(|previous| previous.trust_bundle.retired);
     let rotation = CaRotation {
         phase: CaRotationPhase::Trust,
         trust_bundle: TrustBundle {
@@ -165,7 +220,7 @@ pub(super) fn start_trust_phase(view: &View, current: &str, new: &Ca) -> Proposa
     };
     let key = put_secret(view, NEXT_CA_KEY, new.key_pem().into_bytes());
     Proposal {
-        changes: [put_rotation(view, &rotation), key]
+        changes: [put_rotation(view, kind, &rotation), key]
             .into_iter()
             .flatten()
             .collect(),
@@ -175,15 +230,20 @@ pub(super) fn start_trust_phase(view: &View, current: &str, new: &Ca) -> Proposa
 
 /// Starts the `Reissue` phase, in which the new CA's key replaces the old one. Returns `None` if
 /// the new key is missing.
-pub(super) fn start_reissue_phase(view: &View, mut rotation: CaRotation) -> Option<Proposal> {
+pub(super) fn start_reissue_phase(
+    view: &View,
+    kind: ClusterKind,
+    mut rotation: CaRotation,
+) -> Option<Proposal> {
     rotation.phase = CaRotationPhase::Reissue;
     rotation.trust_bundle.trusted.reverse();
     let next = view.get(&secret_key(NEXT_CA_KEY))?;
     let data = next.decode::<GlobalSecret>().ok()?.data?;
     let key = put_secret(view, CA_KEY, data);
-    let changes = [put_rotation(view, &rotation), key, Some(remove(next))];
+    let changes = [put_rotation(view, kind, &rotation), key, Some(remove(next))];
     Some(Proposal {
         changes: changes.into_iter().flatten().collect(),
+        metadata: [(ZONE_CA_KEY.to_owned(), None)].into(),
         ..Proposal::default()
     })
 }
@@ -194,6 +254,7 @@ pub(super) fn start_reissue_phase(view: &View, mut rotation: CaRotation) -> Opti
 /// Fails if a certificate cannot be parsed.
 pub(super) fn complete_rotation(
     view: &View,
+    kind: ClusterKind,
     mut rotation: CaRotation,
 ) -> Result<Proposal, TlsError> {
     rotation.phase = CaRotationPhase::Complete;
@@ -212,7 +273,7 @@ pub(super) fn complete_rotation(
     });
     let metadata: BTreeMap<_, _> = recorded.map(|name| (name.to_owned(), None)).collect();
     Ok(Proposal {
-        changes: put_rotation(view, &rotation).into_iter().collect(),
+        changes: put_rotation(view, kind, &rotation).into_iter().collect(),
         metadata,
         ..Proposal::default()
     })
@@ -220,19 +281,21 @@ pub(super) fn complete_rotation(
 
 /// Returns a unique name for the next CA, so that the issuer of a certificate identifies its CA.
 pub(super) fn next_ca_name(now: Timestamp) -> String {
-    format!("{} {}", torii_cluster::init::CA_NAME, now.as_millisecond())
+    format!("{} {}", crate::init::CA_NAME, now.as_millisecond())
 }
 
-fn put_rotation(view: &View, rotation: &CaRotation) -> Option<Change> {
-    let spec = system::Config {
-        // Serialization cannot fail because the value contains only strings.
-        config: serde_json::to_string(rotation).unwrap_or_default(),
-    };
-    let resource = Resource::new::<Config>("", TRUST_BUNDLE_CONFIG, &spec);
-    copy(resource, view.get(&rotation_key()).map(|stored| &**stored))
+fn put_rotation(view: &View, kind: ClusterKind, rotation: &CaRotation) -> Option<Change> {
+    // Serialization cannot fail because the value contains only strings.
+    let config = serde_json::to_string(rotation).unwrap_or_default();
+    let key = rotation_key(kind);
+    if kind == ClusterKind::Zone {
+        return put_secret(view, &key.name, config.into_bytes());
+    }
+    let resource = Resource::new::<Config>("", &key.name, &system::Config { config });
+    copy(resource, view.get(&key).map(|stored| &**stored))
 }
 
-fn put_secret(view: &View, name: &str, data: Vec<u8>) -> Option<Change> {
+pub(super) fn put_secret(view: &View, name: &str, data: Vec<u8>) -> Option<Change> {
     let spec = system::Secret { data: Some(data) };
     let resource = Resource::new::<GlobalSecret>("", name, &spec);
     copy(
