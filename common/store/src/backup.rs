@@ -38,6 +38,23 @@ pub struct Header {
     pub resources: u64,
     /// Whether a key file is needed to read it.
     pub encrypted: bool,
+    /// The number of the cluster version, with which a recovery continues. 0 if it is unknown.
+    #[serde(default)]
+    pub cluster_version: u32,
+}
+
+impl Header {
+    /// Describes an unencrypted backup of all resources in `view`.
+    pub fn of(view: &View, time: Timestamp) -> Self {
+        Self {
+            revision: view.revision(),
+            epoch: view.epoch(),
+            time,
+            resources: view.len() as u64,
+            encrypted: false,
+            cluster_version: view.cluster_version().number(),
+        }
+    }
 }
 
 /// A backup in memory.
@@ -49,20 +66,22 @@ pub struct Backup {
     pub resources: Vec<Resource>,
 }
 
-/// Writes `view` as an unencrypted backup.
+/// Writes `view` as a backup, encrypted if `keys` is set.
 ///
 /// # Errors
 /// Returns an error if writing to `output` fails.
-pub fn write_view(output: impl Write, view: &View, time: Timestamp) -> io::Result<()> {
+pub fn write_view(
+    output: impl Write,
+    view: &View,
+    time: Timestamp,
+    keys: Option<&StoreKeys>,
+) -> io::Result<()> {
     let header = Header {
-        revision: view.revision(),
-        epoch: view.epoch(),
-        time,
-        resources: view.len() as u64,
-        encrypted: false,
+        encrypted: keys.is_some(),
+        ..Header::of(view, time)
     };
     let resources = view.iter().map(|resource| &**resource);
-    write(output, &header, resources, None)
+    write(output, &header, resources, keys)
 }
 
 impl Backup {
@@ -251,7 +270,7 @@ mod tests {
     fn backup(count: usize) -> (Vec<u8>, Backup) {
         let view = view(count);
         let mut bytes = Vec::new();
-        write_view(&mut bytes, &view, Timestamp::UNIX_EPOCH).unwrap();
+        write_view(&mut bytes, &view, Timestamp::UNIX_EPOCH, None).unwrap();
         let backup = Backup::read(&*bytes, None).unwrap();
         assert!(
             backup

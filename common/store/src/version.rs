@@ -40,6 +40,13 @@ impl ClusterVersion {
         }
     }
 
+    /// Returns the version with this number, if this build supports it.
+    pub fn from_number(number: u32) -> Option<Self> {
+        let all = [Self::V1, Self::V2, Self::V3, Self::V4, Self::V5];
+        all.into_iter()
+            .find(|version| version.number() == number && *version <= Self::supported())
+    }
+
     /// Returns the number that operators and other builds see, starting at 1.
     pub fn number(self) -> u32 {
         self as u32 + 1

@@ -96,10 +96,11 @@ pub(crate) async fn restore_store(dir: &Path, store: &Store) -> Result<(), Recov
     if cluster_id(&store.linearizable().await?).is_some() {
         return Ok(());
     }
-    store
-        .raise_cluster_version(ClusterVersion::supported(), None)
-        .await?;
     let Backup { header, resources } = read(dir)?;
+    // Only an operator finalizes an upgrade, because there is no way back.
+    let version = ClusterVersion::from_number(header.cluster_version);
+    let version = version.unwrap_or_else(ClusterVersion::supported);
+    store.raise_cluster_version(version, None).await?;
     install(store, resources, header.revision, header.epoch).await?;
     // A zone on the same disk needs its resources back.
     let metadata = zones::restored_senders(&store.view());
@@ -186,7 +187,7 @@ fn save(dir: &Path, view: &View, ca_pem: &str) -> io::Result<()> {
         write_private(&certificate, ca_pem.as_bytes())?;
     }
     let mut backup = Vec::new();
-    write_view(&mut backup, view, clock::now())?;
+    write_view(&mut backup, view, clock::now(), None)?;
     write_private(&dir.join(BACKUP_FILE), &backup)
 }
 

@@ -17,7 +17,7 @@ use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use torii_api::admin::last_backup;
 use torii_runtime::{Backoff, clock};
-use torii_store::backup::{self, Header};
+use torii_store::backup;
 use torii_store::{Store, StoreKeyError, StoreKeys, View};
 
 use super::{PART_SUFFIX, write_file};
@@ -230,18 +230,10 @@ impl BackupFiles {
         let BackupSchedule { dir, key_file, .. } = &self.schedule;
         let keys = StoreKeys::read(key_file);
         let keys = keys.map_err(|error| ScheduleError::Key(key_file.clone(), error))?;
-        let header = Header {
-            revision: view.revision(),
-            epoch: view.epoch(),
-            time,
-            resources: view.len() as u64,
-            encrypted: true,
-        };
         let failed = |error| self.error("write to", error);
         // Encode in memory, so that the size is known before any space is taken.
         let mut bytes = Vec::new();
-        let resources = view.iter().map(|resource| &**resource);
-        backup::write(&mut bytes, &header, resources, Some(&keys)).map_err(failed)?;
+        backup::write_view(&mut bytes, view, time, Some(&keys)).map_err(failed)?;
         let space = rustix::fs::statvfs(dir).map_err(|error| failed(error.into()))?;
         let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
         if free_bytes.saturating_sub(bytes.len() as u64) < min_free_bytes {
@@ -249,7 +241,7 @@ impl BackupFiles {
         }
         let path = self.path(time);
         write_file(&path, &bytes).map_err(failed)?;
-        tracing::info!(file = %path.display(), revision = %header.revision, "saved scheduled backup");
+        tracing::info!(file = %path.display(), revision = %view.revision(), "saved scheduled backup");
         Ok(())
     }
 

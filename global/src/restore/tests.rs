@@ -25,6 +25,7 @@ fn backup(key: Option<&SigningKey>) -> Backup {
             time: Timestamp::UNIX_EPOCH,
             resources: 1,
             encrypted: false,
+            cluster_version: 0,
         },
         resources: resources.into_iter().collect(),
     }

@@ -120,11 +120,8 @@ fn write(path: &Path, view: &View, resources: Vec<Resource>) -> io::Result<()> {
 
 fn encode(output: impl io::Write, view: &View, resources: Vec<Resource>) -> io::Result<()> {
     let header = Header {
-        revision: view.revision(),
-        epoch: view.epoch(),
-        time: clock::now(),
         resources: resources.len() as u64,
-        encrypted: false,
+        ..Header::of(view, clock::now())
     };
     Backup { header, resources }.write(output, None)
 }

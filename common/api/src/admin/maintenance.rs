@@ -54,7 +54,7 @@ pub(crate) async fn snapshot(request: AuthenticatedRequest) -> Result<Response, 
     let store = is_recorded.then(|| request.api.store.clone());
     let write = move |output: &mut dyn io::Write| {
         let time = jiff::Timestamp::now();
-        backup::write_view(&mut *output, &view, time)?;
+        backup::write_view(&mut *output, &view, time, None)?;
         output.flush()?;
         if let Some(store) = store {
             tokio::spawn(last_backup::record(store, time));

@@ -33,7 +33,7 @@ pub(super) async fn restore(fixture: &Fixture, backup: Backup) {
 
 pub(super) fn backup(fixture: &Fixture) -> Backup {
     let mut file = Vec::new();
-    write_view(&mut file, &fixture.zones.store.view(), clock::now()).unwrap();
+    write_view(&mut file, &fixture.zones.store.view(), clock::now(), None).unwrap();
     Backup::read(&*file, None).unwrap()
 }
 
