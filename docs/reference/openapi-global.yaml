@@ -19582,7 +19582,9 @@ paths:
     post:
       tags:
       - Maintenance
-      summary: Replaces the state with the uploaded parts of a backup.
+      summary: >-
+        Saves the state in the data directory of this node, and replaces it with the
+        uploaded parts of a backup.
       operationId: restoreBackup
       parameters:
       - name: number

@@ -7,9 +7,12 @@ mod credentials;
 mod plan;
 
 use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::response::{IntoResponse, Response};
 
 use bytes::Bytes;
@@ -26,15 +29,17 @@ use torii_auth::keys::KeySecretRole;
 use torii_auth::rbac::Action;
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, verify_user};
 use torii_auth::{KeyRing, TokenFamily};
+use torii_cluster::node_dir::NodeDir;
 use torii_proto::kuma::system::v1alpha1 as proto;
 use torii_resource::kinds::{GlobalSecret, Secret, Zone};
 use torii_resource::{Kind as _, Resource, ResourceKey};
-use torii_runtime::Backoff;
-use torii_store::backup::Backup;
+use torii_runtime::{Backoff, clock};
+use torii_store::backup::{Backup, write_view};
 use torii_store::{Committed, Error as StoreError, Proposal, Restore, Store, View};
 use utoipa_axum::routes;
 
 pub use self::plan::{PlannedChange, RestorePlan};
+use crate::backup::write_file;
 use crate::reconcilers::vips;
 use crate::zones;
 
@@ -58,7 +63,29 @@ pub fn admin_token_after_restore(
     keys.issue(&UserClaims::admin(), now, TEN_YEARS).map(Some)
 }
 
-/// Returns the restore routes.
+/// Where a node saves the state that a restore replaces.
+#[derive(Debug)]
+pub(crate) struct RestoreDirs {
+    pub(crate) data_dir: PathBuf,
+    pub(crate) node_dir: PathBuf,
+}
+
+impl RestoreDirs {
+    /// Writes a backup that the node's `store.keys` decrypts, and returns its path. Blocks.
+    fn save(&self, view: &View) -> io::Result<PathBuf> {
+        let name = format!("before-restore-{}-{}.backup", view.epoch(), view.revision());
+        let path = self.data_dir.join(name);
+        if !path.exists() {
+            let node = NodeDir::read(&self.node_dir).map_err(io::Error::other)?;
+            let mut backup = Vec::new();
+            write_view(&mut backup, view, clock::now(), Some(&node.store_keys))?;
+            write_file(&path, &backup)?;
+        }
+        Ok(path)
+    }
+}
+
+/// Returns the restore routes. They need the [`RestoreDirs`] extension.
 pub(crate) fn routes() -> Routes {
     Routes::new()
         .route(Action::ManageStore, || routes!(stage))
@@ -289,7 +316,7 @@ async fn reapply_revocations(
     store.propose(proposal).await.map(Some)
 }
 
-/// Replaces the state with the uploaded parts of a backup.
+/// Saves the state in the data directory of this node, and replaces it with the uploaded parts of a backup.
 #[utoipa::path(
     post, path = "/torii/snapshot/{number}", operation_id = "restoreBackup", tag = "Maintenance",
     params(
@@ -302,6 +329,7 @@ async fn reapply_revocations(
     ),
 )]
 async fn commit(
+    Extension(dirs): Extension<Arc<RestoreDirs>>,
     UrlPath(number): UrlPath<u64>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
@@ -316,6 +344,17 @@ async fn commit(
     } = serde_json::from_slice(&request.body)
         .map_err(|error| Problem::bad_request(error.to_string()))?;
     let store = &request.api.store;
+    let view = store.linearizable().await?;
+    // Without parts, this fails or repeats a restore that has succeeded.
+    if view.staged().next().is_some() {
+        let saved = tokio::task::block_in_place(|| dirs.save(&view));
+        let path = saved.map_err(|error| {
+            Problem::unavailable(format!(
+                "failed to save the current state in this node's data directory, so nothing was restored: {error}"
+            ))
+        })?;
+        tracing::warn!(file = %path.display(), "saved the state before a restore");
+    }
     let restore = Restore {
         id: number,
         parts,

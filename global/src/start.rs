@@ -350,6 +350,10 @@ pub async fn run(
         let routes = routes
             .with_extension(members.clone())
             .with_extension(rotator.clone())
+            .with_extension(Arc::new(crate::restore::RestoreDirs {
+                data_dir: config.data_dir.clone(),
+                node_dir: config.node_dir(),
+            }))
             .with_extension(queries.clone())
             .with_extension(shared.clone());
         routes.with_extension(ProxyQueries::new(queries.clone()))
