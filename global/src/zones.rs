@@ -39,6 +39,7 @@ mod sync_service;
 pub(crate) mod takeover;
 mod traffic_stream;
 mod view_index;
+mod zone_nodes;
 mod zone_to_global;
 mod zone_type;
 mod zone_view;

@@ -370,8 +370,8 @@ impl Components {
                 instance: cluster::id(&store.view())
                     .unwrap_or(&server_info.instance_id)
                     .to_owned(),
-                data_dir_id: identity.fingerprint.clone(),
-                address: config.address,
+                data_dir_id: identity.tunnel.key.to_string(),
+                address: config.raft.address.unwrap_or(config.address),
             }),
             server_info,
             status: Arc::new(watch::Sender::new(kds_status)),

@@ -39,7 +39,7 @@ use super::kuma_queries::{KumaClustersProtocol, KumaConfigProtocol, KumaStatsPro
 use super::query_stream::{QueryProtocol, ToriiQueryProtocol};
 use super::registry::{Direction, StreamRegistration};
 use super::state::KdsServerState;
-use super::{attestation, query_stream, status_stream, sync_service};
+use super::{attestation, query_stream, status_stream, sync_service, zone_nodes};
 use crate::status::aggregate::describe_instance;
 use crate::status::traffic::MAX_TRAFFIC_BYTES;
 
@@ -68,6 +68,15 @@ impl KdsServerState {
     ) -> Result<StreamRegistration, Status> {
         let zone = &client.zone;
         let process = client.headers.process.as_ref();
+        if let Some(instance) = process
+            && let Err(reason) = zone_nodes::check(&self.store.view(), zone, instance)
+        {
+            // Status shows the first of these if the other nodes are connected, and otherwise the second.
+            self.shared
+                .record_name_conflict(zone, &describe_instance(process));
+            self.shared.record_rejection(zone, &reason);
+            return Err(Status::unavailable(reason));
+        }
         let existing = match self.shared.conflicting_instance(zone, process) {
             Some(existing) => existing,
             None => match self.registry.register(zone, direction, process.cloned()) {

@@ -17,6 +17,7 @@ use super::registry::StreamRegistration;
 use super::report_check::ReportChecker;
 use super::session::run_until_closed;
 use super::state::KdsServerState;
+use super::zone_nodes;
 use crate::status::aggregate::ReportStream;
 
 /// Capacity of the outgoing acknowledgment queue.
@@ -71,6 +72,17 @@ async fn receive(
                     );
                 };
                 let now = u64::try_from(clock::now().as_millisecond()).unwrap_or_default();
+                if let Some(instance) = &client.headers.process
+                    && let Some(update) = zone_nodes::update(
+                        &zones.store.view(),
+                        &client.zone,
+                        instance,
+                        &report.nodes,
+                    )
+                {
+                    // The next report tries again, and must not wait for a quorum.
+                    let _ = timeout(HEARTBEAT_INTERVAL, zones.store.propose(update)).await;
+                }
                 // The order keeps readers from taking an old or impossible report as current.
                 match checker.check(&mut report, position, now) {
                     Ok(None) => {

@@ -149,6 +149,14 @@ async fn gateway_follows_rotations_of_zone_ca_without_new_file() {
     })
     .await
     .unwrap();
+
+    // The first node cannot take the zone's name with an empty directory, even while the others are down.
+    for node in &nodes {
+        node.stop().await;
+    }
+    fs::remove_dir_all(layout.data_dir("east")).unwrap();
+    first.start().await.unwrap();
+    wait_for_output(&deployment, &["status"], "lacks the data of zone east").await;
     deployment.stop().await;
 }
 
