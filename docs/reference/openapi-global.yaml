@@ -22255,6 +22255,13 @@ components:
           items:
             $ref: "#/components/schemas/ReportedHost"
           description: The hosts, sorted by name.
+        callers:
+          type: array
+          items:
+            type: string
+          description: >-
+            The addresses of nodes that have called this one without being members, as one
+            does after a recovery.
     HostRequest:
       type: object
       description: Body of the requests that add a host.

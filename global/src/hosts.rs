@@ -66,6 +66,7 @@ async fn invite(request: AuthenticatedRequest) -> Result<String, Problem> {
     responses((status = 200, description = "The hosts.", body = HostList)),
 )]
 async fn list(
+    Extension(node): Extension<Members>,
     Extension(shared): Extension<SharedStatus>,
     request: AuthenticatedRequest,
 ) -> Result<Json<HostList>, Problem> {
@@ -89,7 +90,11 @@ async fn list(
         });
     }
     let epoch = view.epoch();
-    Ok(Json(HostList { epoch, hosts }))
+    Ok(Json(HostList {
+        epoch,
+        hosts,
+        callers: node.strangers(),
+    }))
 }
 
 /// Adds the calling host. If it replaces one with the same name, that one's tokens are revoked.

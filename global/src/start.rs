@@ -254,7 +254,7 @@ pub async fn run(
     tasks.spawn_loop("peer status", watcher);
     let cleanup = shared.clone().forget_deleted_zones(store.clone());
     tasks.spawn_loop("zone status cleanup", cleanup);
-    let calls = crate::hosts::call_missing_hosts(store.clone(), shared.clone(), address);
+    let calls = crate::hosts::call_missing_hosts(members.clone(), shared.clone(), address);
     tasks.spawn_loop("missing hosts", calls);
     tasks.spawn_loop(
         "takeovers",

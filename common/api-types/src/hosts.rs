@@ -51,6 +51,10 @@ pub struct HostList {
     pub epoch: u64,
     /// The hosts, sorted by name.
     pub hosts: Vec<ReportedHost>,
+    /// The addresses of nodes that have called this one without being members, as one does after a recovery.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<String>)]
+    pub callers: Vec<IpAddr>,
 }
 
 /// One host. Its zone and its global node have its name.

@@ -26,6 +26,8 @@ use tokio::sync::Mutex;
 
 use torii_api::TokenKeys;
 use torii_auth::tls::{CertificateInfo, ReloadableCert, TlsError, certificates_from_pem};
+use torii_proto::torii::members::v1::MemberRequest;
+use torii_proto::torii::members::v1::member_peer_client::MemberPeerClient;
 use torii_proto::torii::members::v1::member_peer_server::MemberPeerServer;
 use torii_store::{Member, Membership, Node, Store};
 
@@ -121,6 +123,27 @@ impl Members {
             by: Some(format!("node {}", self.name())),
         };
         self.send_to_leader(request).await.map(drop)
+    }
+
+    /// Returns the addresses of the nodes that have called this one with a certificate from the cluster's CA,
+    /// but were not members.
+    pub fn strangers(&self) -> Vec<IpAddr> {
+        self.authorizer.strangers()
+    }
+
+    /// Makes the node `name` at `address`, if there is one, list this node among its [`Self::strangers`].
+    pub async fn introduce_to(&self, name: &str, address: IpAddr) {
+        let member = Member {
+            id: 0,
+            name: name.to_owned(),
+            address: self.kind().peer_address(address),
+        };
+        if let Ok(channel) = self.dialer.channel(&member) {
+            // The node rejects the empty request.
+            let _ = MemberPeerClient::new(channel)
+                .call(MemberRequest::default())
+                .await;
+        }
     }
 
     /// Returns the name of the CA that issued this node's certificate.

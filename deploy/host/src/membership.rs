@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use torii_api_types::hosts::HostRequest;
 use torii_client::context::{Context, RedactedString};
@@ -45,6 +45,8 @@ pub(crate) struct Membership<'a> {
     listener: Option<TcpListener>,
     /// Who has called, newest first. Anyone can.
     callers: Vec<IpAddr>,
+    /// The non-members that have called the host's node.
+    strangers: watch::Sender<Vec<IpAddr>>,
     /// The digest of the trust bundle that the host has last confirmed.
     confirmed_bundle: Option<String>,
     /// When this process has last exchanged an invitation.
@@ -59,6 +61,7 @@ impl<'a> Membership<'a> {
             contexts: Contexts::default(),
             listener: None,
             callers: Vec::new(),
+            strangers: watch::Sender::default(),
             confirmed_bundle: None,
             joined_at: None,
         }

@@ -3,6 +3,7 @@
 //! A certificate from the cluster CA is not sufficient, because a removed node still holds one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -26,6 +27,9 @@ const MEMBERSHIP_RPC_PATH: &str = "/torii.members.v1.MemberPeer/Call";
 /// How long to accept a leader that a known member has referred to but that the local data does not
 /// include yet.
 const REFERRAL_TTL: Duration = Duration::from_secs(60);
+
+/// Number of addresses of non-members that are remembered.
+const MAX_STRANGERS: usize = 8;
 
 /// Identity of a peer, taken from its client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +68,8 @@ pub(crate) struct PeerAuthorizer {
     /// Member names from the node directory, used until the store lists this node.
     initial_members: Arc<BTreeSet<String>>,
     referrals: Arc<Mutex<BTreeMap<String, Instant>>>,
+    /// The addresses of the non-members that have last called, newest first.
+    strangers: Arc<Mutex<Vec<IpAddr>>>,
 }
 
 impl PeerAuthorizer {
@@ -74,6 +80,7 @@ impl PeerAuthorizer {
             store,
             initial_members: Arc::new(members.map(|member| member.name.clone()).collect()),
             referrals: Arc::default(),
+            strangers: Arc::default(),
         }
     }
 
@@ -110,6 +117,23 @@ impl PeerAuthorizer {
         referrals.insert(leader.to_owned(), Instant::now());
     }
 
+    /// Returns the addresses in the certificates of the non-members that have called since the start.
+    pub(crate) fn strangers(&self) -> Vec<IpAddr> {
+        let strangers = self.strangers.lock();
+        strangers.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn record_stranger(&self, certificate: &CertificateInfo) {
+        let strangers = self.strangers.lock();
+        let mut strangers = strangers.unwrap_or_else(PoisonError::into_inner);
+        for address in &certificate.ip_addresses {
+            if !address.is_loopback() && !strangers.contains(address) {
+                strangers.insert(0, *address);
+            }
+        }
+        strangers.truncate(MAX_STRANGERS);
+    }
+
     fn has_referral(&self, name: &str) -> bool {
         let referrals = self
             .referrals
@@ -138,15 +162,20 @@ pub(crate) async fn authorize(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let Some(caller) = caller_from_request(&request) else {
+    let Some(certificate) = client_certificate(&request) else {
         return Status::unauthenticated("a client certificate from the cluster CA is required")
             .into_http();
     };
-    if !authorizer.is_authorized(&caller) && request.uri().path() != MEMBERSHIP_RPC_PATH {
-        tracing::debug!(node = ?caller.name, "rejected peer request from non-member");
-        return Status::permission_denied("the caller is not a member of this cluster").into_http();
-    }
+    let caller = PeerCaller::from(&certificate);
     let is_membership_rpc = request.uri().path() == MEMBERSHIP_RPC_PATH;
+    if !authorizer.is_authorized(&caller) {
+        authorizer.record_stranger(&certificate);
+        if !is_membership_rpc {
+            tracing::debug!(node = ?caller.name, "rejected peer request from non-member");
+            return Status::permission_denied("the caller is not a member of this cluster")
+                .into_http();
+        }
+    }
     request.extensions_mut().insert(caller.clone());
     let response = next.run(request).await;
     if is_membership_rpc {
@@ -159,11 +188,10 @@ pub(crate) async fn authorize(
     })
 }
 
-fn caller_from_request(request: &Request) -> Option<PeerCaller> {
+fn client_certificate(request: &Request) -> Option<CertificateInfo> {
     let peer = request.extensions().get::<PeerInfo>()?;
     let certificate = peer.client_certs.as_ref()?.first()?;
-    let info = CertificateInfo::parse(certificate).ok()?;
-    Some(PeerCaller::from(&info))
+    CertificateInfo::parse(certificate).ok()
 }
 
 #[cfg(test)]

@@ -89,7 +89,8 @@ impl Membership<'_> {
     pub(super) async fn check_node(&mut self) -> Result<(), HostError> {
         let host = self.host;
         let mut peers = self.known_nodes();
-        for seed in host.saved().seeds {
+        let strangers = self.strangers.borrow().clone();
+        for seed in host.saved().seeds.into_iter().chain(strangers) {
             if !peers.contains(&seed) {
                 peers.push(seed);
             }
@@ -141,7 +142,11 @@ impl Membership<'_> {
         let client = self.host.node_at(node)?.with_retry_timeout(Duration::ZERO);
         let answer = tokio::time::timeout(PROBE_TIMEOUT, client.hosts()).await;
         let no_answer = |_| ClientError::Unreachable(vec![format!("{node}: no answer")]);
-        Ok(Answer::new(&answer.map_err(no_answer)??, &self.host.name()))
+        let list = answer.map_err(no_answer)??;
+        if node == self.host.address() {
+            self.strangers.send_replace(list.callers.clone());
+        }
+        Ok(Answer::new(&list, &self.host.name()))
     }
 
     async fn own_state(&self) -> LocalNode {
