@@ -123,6 +123,8 @@ pub(super) fn parse_address(text: &str) -> Result<IpAddr, &'static str> {
 struct Configuration {
     settings: Settings,
     source: Option<Source>,
+    /// The directory of resources, if it is the source once it exists.
+    absent_dir: Option<PathBuf>,
     invitation: Option<InvitationSource>,
 }
 
@@ -184,7 +186,13 @@ impl Run {
         };
         let source = configuration.source;
         let client = async |host: &Host| {
-            let files = Box::pin(files::follow(source.as_ref(), host, terminal));
+            let files = Box::pin(async {
+                let source = match configuration.absent_dir {
+                    Some(dir) => Some(files::wait_for_directory(dir, host, terminal).await),
+                    None => source,
+                };
+                files::follow(source.as_ref(), host, terminal).await
+            });
             tokio::join!(print_console(host), files).1
         };
         Box::pin(supervisor.run(options, client)).await?;
@@ -250,6 +258,7 @@ impl Run {
             .or_else(|| flags.site.loopback_address());
         Ok(Configuration {
             settings,
+            absent_dir: self.config_file(RESOURCES_DIR).filter(|_| source.is_none()),
             source,
             invitation,
         })
