@@ -13,6 +13,8 @@ use torii_client::context::RedactedString;
 use crate::HostError;
 
 const HOST_FILE: &str = "host.json";
+/// Nothing can start without the host file, so it has a copy.
+const HOST_FILE_COPY: &str = "host.json.copy";
 /// The directory itself cannot be locked, because a write of the context file in it does that.
 const LOCK_FILE: &str = "lock";
 /// The CA certificates of the global control plane.
@@ -28,8 +30,9 @@ pub(crate) const PROXIES_DIR: &str = "proxies";
 /// Holds a backup until the host's node has restored it.
 pub(crate) const RECOVERY_DIR: &str = "recovery";
 /// What a first start creates, besides the context file.
-const OWN_FILES: [&str; 6] = [
+const OWN_FILES: [&str; 7] = [
     HOST_FILE,
+    HOST_FILE_COPY,
     CA_FILE,
     TOKEN_FILE,
     GLOBAL_DIR,
@@ -102,7 +105,7 @@ impl DataDir {
 
     /// Returns whether a host that belongs to an installation has used it.
     pub fn is_used(&self) -> bool {
-        self.file(HOST_FILE).exists()
+        self.file(HOST_FILE).exists() || self.file(HOST_FILE_COPY).exists()
     }
 
     /// Returns the text of the last settings file with which all parts have started.
@@ -147,7 +150,8 @@ impl DataDir {
     /// Returns what the previous start has saved, if there was one.
     pub(crate) fn load(&self) -> Result<Option<HostFile>, HostError> {
         let path = self.file(HOST_FILE);
-        match fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
+        let read = |path: &Path| io::Result::Ok(serde_json::from_slice(&fs::read(path)?)?);
+        match read(&path).or_else(|error| read(&self.file(HOST_FILE_COPY)).map_err(|_| error)) {
             Ok(host) => Ok(Some(host)),
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
                 Err(HostError::Read { path, source })
@@ -164,10 +168,9 @@ impl DataDir {
 
     pub(crate) fn save(&self, host: &HostFile) -> Result<(), HostError> {
         // Serializing strings and numbers cannot fail.
-        self.write(
-            HOST_FILE,
-            serde_json::to_vec_pretty(host).unwrap_or_default(),
-        )
+        let json = serde_json::to_vec_pretty(host).unwrap_or_default();
+        self.write(HOST_FILE, &json)?;
+        self.write(HOST_FILE_COPY, &json)
     }
 
     /// Undoes a first start that has failed before the host could hold anything of value.
