@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use clap::Args;
 use torii_api::bulk_delete_exemption;
 use torii_api_types::status::ControlPlaneRole;
+use torii_resource::Kind as _;
 use torii_resource::format::ParseMode;
+use torii_resource::kinds::Zone;
 use torii_resource::labels::{LabelSelector, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
 use torii_resource::{ResourceKey, gateway_api};
@@ -258,6 +260,10 @@ impl Delete {
             // The warnings that batches also return already name the resource.
             let text = warning.strip_prefix(&prefix).unwrap_or(&warning);
             error::warn(&format!("{prefix}{text}"), terminal);
+        }
+        if kind.name == Zone::DESCRIPTOR.name {
+            let warning = "it can connect again while its token is valid. See `torii tokens list`, and `torii tokens revoke`";
+            error::warn(&format!("{prefix}{warning}"), terminal);
         }
         let verb = if self.dry_run {
             "would be deleted"

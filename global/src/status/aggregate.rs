@@ -486,7 +486,7 @@ fn add_name_conflict(state: &mut ZoneState, rejected: &str) {
         code: ProblemCode::DuplicateZoneName.into(),
         resource: Some(wire_name(&ResourceKey::new("Zone", "", &state.zone))),
         reason: format!(
-            "duplicate zone name: the zone {location} is connected, and the zone {rejected} is rejected. Give each zone its own name and token, or stop the one that is being replaced"
+            "duplicate zone name: the zone {location} is connected, and the zone {rejected} is rejected. Give each zone its own name and token, or stop the one that is a clone or is being replaced"
         ),
         // The rejected zone serves stale configuration, or none.
         severity: Severity::Error.into(),

@@ -156,7 +156,10 @@ fn describe(failure: &ClientError) -> HostError {
             "Run `torii host invite` on a host that holds the store, and `torii host join` here"
         }
         Some(..500) => "Nothing was changed",
-        _ => {
+        None => {
+            "If the hosts in the invitation are gone, or the CA was rotated since, run `torii host invite` on a host that runs, and `torii host join` here"
+        }
+        Some(_) => {
             "This host needs a majority of the store's voters. If those are lost for good, run `torii host recover`"
         }
     };
