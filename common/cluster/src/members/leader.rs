@@ -262,10 +262,14 @@ impl Members {
         let is_for_node = caller.name == member.name
             && claims.node == member.name
             && self.kind().peer_address(claims.address) == member.address;
-        let state = join::state(&self.store.view(), &token::id(token)?, &caller.key);
-        // An unused token is accepted because a node that moves to another address keeps its
-        // certificate, and so never redeems its token.
-        (is_for_node && state != JoinTokenState::Consumed).then_some(token)
+        let is_usable = match join::state(&self.store.view(), &token::id(token)?, &caller.key) {
+            JoinTokenState::Redeemed => true,
+            // A member that moves to another address keeps its certificate, and so never redeems its token.
+            // Any other caller has joined the cluster from before a recovery, and has that cluster's log.
+            JoinTokenState::Unused => self.authorizer.is_authorized(caller),
+            JoinTokenState::Consumed => false,
+        };
+        (is_for_node && is_usable).then_some(token)
     }
 
     /// Waits until `member` has applied every entry that this node has applied so far. Having been
