@@ -229,9 +229,15 @@ async fn remove(
         let detail = format!("{name} is not a host: `torii host list` shows them");
         Problem::new(StatusCode::NOT_FOUND, "Host not found", detail)
     })?;
-    if members.name() == name || host.admin_token_id.as_deref() == request.principal.token_id() {
+    if host.admin_token_id.as_deref() == request.principal.token_id() {
         return Err(Problem::conflict(format!(
             "{name} cannot remove itself: run the command on another host that holds the store"
+        )));
+    }
+    if members.name() == name {
+        // This status makes the client try its next address.
+        return Err(Problem::unavailable(format!(
+            "{name} cannot remove itself: send the request to another host that holds the store"
         )));
     }
     // Each step can be repeated, and the record goes last.
