@@ -130,6 +130,8 @@ def new_address(hosts, host):
     host.power_on()
     hosts.serves(host)
     hosts.apply(host, "api-a")
+    # Until its old connection has timed out, the others cannot tell the host from a clone, and send it no changes.
+    wait_until(lambda: host.address in other(hosts, host).torii("host list").stdout, SECONDS, 1)
 
 
 @event
@@ -216,6 +218,28 @@ def file_edit(hosts, host):
         hosts.author.write(f"{FILES}/bad.yaml", "type: Mesh\nname: a\nmtsl: {}\n")
     hosts.author.path(f"{FILES}/bad.yaml").unlink()
     hosts.save(hosts.random.choice(sorted(hosts.files)))
+
+
+@event
+def missing_directory(hosts, _):
+    """The files are followed although their directory was missing at the last reload."""
+    hosts.author.shell(f"sudo mv {FILES} {FILES}.old && sudo systemctl reload torii && sudo mv {FILES}.old {FILES}")
+    hosts.save("file-a")
+
+
+@event
+def damaged_state(hosts, host):
+    host.shell("sudo truncate --size 9 /var/lib/torii/run/host.json && sudo systemctl restart torii")
+    hosts.serves(host)
+
+
+@event
+def zone_ca_rotation(hosts, host):
+    with hosts.traffic(host):
+        host.torii("zone ca --rotate --context local")
+    host.shell("sudo systemctl restart torii")
+    hosts.serves(host)
+    hosts.apply(host, "api-a")
 
 
 @event
@@ -312,3 +336,19 @@ def lost_store(hosts, host):
     for machine in [*lost, edge]:
         new.shell(guide(6).replace("NAME", machine.name))
     hosts.add(hosts.new_machine(), hosts.new_machine())
+
+
+@event
+def returning_store(hosts, host):
+    """All voters return after a backup was restored at an address that they do not know."""
+    new, lost = hosts.new_machine(), hosts.hosts
+    shutil.copytree(host.path(back_up(host)), new.path("/home/admin"), dirs_exist_ok=True)
+    for machine in lost:
+        machine.power_off()
+    new.shell(guide(7, 1))
+    hosts.apply(new, "api-a")
+    for machine in lost:
+        machine.power_on()
+    wait_until(lambda: all(hosts.roles(new).get(machine.name) in ("voter", "learner") for machine in lost), SECONDS, 1)
+    lost[0].shell(guide(6).replace("NAME", new.name))
+    new.destroy()
