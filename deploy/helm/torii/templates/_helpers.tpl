@@ -1,4 +1,7 @@
 {{- define "torii.name" -}}
+{{- if not (regexMatch "^([a-z][-a-z0-9]*)?$" (.Values.nameOverride | default "")) -}}
+{{- fail (printf "nameOverride is %q, but names Services, so it must start with a lowercase letter, and have only those, digits and '-'" .Values.nameOverride) -}}
+{{- end -}}
 {{ .Values.nameOverride | default .Chart.Name | trunc 40 | trimSuffix "-" }}
 {{- end }}
 
@@ -142,6 +145,36 @@ readinessProbe:
 {{- $suffix := regexFind "[a-zA-Z]+$" (toString .) -}}
 {{- $factors := dict "" 1 "n" 1e-9 "u" 1e-6 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}
 {{ mulf (trimSuffix $suffix (toString .)) (get $factors $suffix) }}
+{{- end }}
+
+{{/* Rejects a request above its limit. Takes a path and the resources. */}}
+{{- define "torii.checkResources" -}}
+{{- $path := first . }}
+{{- $resources := last . | default dict }}
+{{- range $resource, $limit := $resources.limits }}
+{{- $request := get ($resources.requests | default dict) $resource | default 0 }}
+{{- $most := float64 (include "torii.quantity" $limit) }}
+{{- /* For the containers that `torii-kube` creates, 0 means no limit. */}}
+{{- $isLimited := or $most (not (regexMatch "^(dataPlane|gatewayApi)" $path)) }}
+{{- if and $isLimited (gt (float64 (include "torii.quantity" $request)) $most) }}
+{{- fail (printf "%s.requests.%s is %v, but must not exceed the limit, which is %v. Raise limits.%s, or lower the request" $path $resource $request $limit $resource) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Rejects a Secret that lacks a key. Takes the context, the value's path, the Secret's name and the key.
+A Secret that does not exist passes, because another tool may create it later, and pods wait for it.
+*/}}
+{{- define "torii.checkSecret" -}}
+{{- $name := index . 2 }}
+{{- if $name }}
+{{- with lookup "v1" "Secret" (first .).Release.Namespace $name }}
+{{- if not (get (.data | default dict) (last $) | b64dec | trim) }}
+{{- fail (printf "%s is %s, but that Secret has nothing in the key %q. Create it again with --from-file=%s=FILE" (index $ 1) $name (last $) (last $)) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "torii.env" -}}

@@ -50,6 +50,8 @@
 {{- end }}
 {{- $_ := required "controlPlane.zoneToken.secretName is required in zone mode. Set it to the name of a Secret with the zone token in the key `token`" $controlPlane.zoneToken.secretName }}
 {{- $_ := required "controlPlane.tls.kdsZoneClient.secretName is required in zone mode. Set it to the name of a Secret with the global control plane's CA certificate in the key `ca.crt`" $controlPlane.tls.kdsZoneClient.secretName }}
+{{- include "torii.checkSecret" (list . "controlPlane.zoneToken.secretName" $controlPlane.zoneToken.secretName "token") }}
+{{- include "torii.checkSecret" (list . "controlPlane.tls.kdsZoneClient.secretName" $controlPlane.tls.kdsZoneClient.secretName "ca.crt") }}
 {{- end }}
 {{- range $variable, $_ := $controlPlane.envVars }}
 {{- if regexMatch "^(HOME|TORII_CONFIG|TORII_(GLOBAL|ZONE)_(.*(ADDRESS|_PORT|DIR|_FILE|CONFIG|_SOCKET)|(NODE_)?NAME|JOIN|RAFT|EPHEMERAL))$" $variable }}
@@ -57,14 +59,14 @@
 {{- end }}
 {{- end }}
 {{- range $key := list "sidecarContainer" "initContainer" }}
-{{- $resources := dig $key "resources" dict $.Values.dataPlane | default dict }}
-{{- range $resource, $limit := $resources.limits }}
-{{- $request := get ($resources.requests | default dict) $resource | default 0 }}
-{{- $most := float64 (include "torii.quantity" $limit) }}
-{{- if and $most (gt (float64 (include "torii.quantity" $request)) $most) }}
-{{- fail (printf "dataPlane.%s.resources.requests.%s is %v, but must not exceed the limit, which is %v. Raise limits.%s too" $key $resource $request $limit $resource) }}
+{{- include "torii.checkResources" (list (printf "dataPlane.%s.resources" $key) (dig $key "resources" dict $.Values.dataPlane)) }}
 {{- end }}
+{{- range $key := list "resources" "kubeResources" }}
+{{- include "torii.checkResources" (list (print "controlPlane." $key) (get $controlPlane $key)) }}
 {{- end }}
+{{- $size := toString $controlPlane.storage.size }}
+{{- if not (and (regexMatch "^[0-9]+(\\.[0-9]+)?([KMGTPE]i|[kMGTPE]|e\\+?[0-9]+)?$" $size) (ge (float64 (include "torii.quantity" $size)) 0x1p28)) }}
+{{- fail (printf "controlPlane.storage.size is %s, but must be a size of at least 256Mi, such as 2Gi" $size) }}
 {{- end }}
 {{- $listenAddress := include "torii.listenAddress" . }}
 {{- $listenHost := contains ":" $listenAddress | ternary (printf "[%s]" $listenAddress) $listenAddress }}
@@ -77,6 +79,12 @@
 {{- end }}
 {{- if and $backup.enabled $isStandalone (not $backup.existingClaim) }}
 {{- fail "controlPlane.backup.existingClaim is required for backups in standalone mode, whose pods have no volume. Set it to a ReadWriteMany claim" }}
+{{- end }}
+{{- range $key := list "tls.crt" "tls.key" }}
+{{- include "torii.checkSecret" (list $ "controlPlane.tls.apiServer.secretName" $apiCertificate $key) }}
+{{- end }}
+{{- if $backup.enabled }}
+{{- include "torii.checkSecret" (list . "controlPlane.backup.keySecretName" $backup.keySecretName "backup.keys") }}
 {{- end }}
 {{- $replacesKuma := include "torii.replacesKuma" . }}
 {{- $dataDir := printf "/data/.local/share/torii/zone-%v" $controlPlane.zone }}

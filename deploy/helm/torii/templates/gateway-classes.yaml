@@ -1,8 +1,6 @@
 {{- if and .Values.gatewayApi.parameters (not .Values.gatewayApi.createClasses) }}
 {{- fail "gatewayApi.parameters requires gatewayApi.createClasses. Set spec.parametersRef of your own class instead" }}
 {{- end }}
-{{- if and .Values.gatewayApi.createClasses (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass") }}
-{{- /* One class per release, so that a global control plane and a zone can share a cluster. */}}
 {{- $isGlobal := eq (include "torii.mode" .) "global" }}
 {{- with .Values.gatewayApi.parameters }}
 {{- if $isGlobal }}
@@ -14,6 +12,11 @@
 {{- include "torii.checkSchema" (list "gatewayApi.parameters" $schema $.Values.gatewayApi.parameters) }}
 {{- end }}
 {{- end }}
+{{- include "torii.checkResources" (list "gatewayApi.parameters.resources" .resources) }}
+{{- end }}
+{{- /* One class per release, so that a global control plane and a zone can share a cluster. */}}
+{{- if and .Values.gatewayApi.createClasses (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass") }}
+{{- with .Values.gatewayApi.parameters }}
 # Not a GatewayParameters object, because a release cannot contain both a CRD and its objects.
 apiVersion: v1
 kind: ConfigMap

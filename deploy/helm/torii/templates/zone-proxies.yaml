@@ -10,6 +10,8 @@
 {{- range $kind, $proxy := dict "ingress" .Values.ingress "egress" .Values.egress }}
 {{- if $proxy.enabled }}
 {{- $token := required (printf "%s.tokenSecretName is required. Set it to the name of a Secret with the output of `torii generate zone-token --zone NAME --scope %s` in the key `token`" $kind $kind) $proxy.tokenSecretName }}
+{{- include "torii.checkSecret" (list $ (print $kind ".tokenSecretName") $token "token") }}
+{{- include "torii.checkResources" (list (print $kind ".resources") $proxy.resources) }}
 {{- $port := ternary 10001 10002 (eq $kind "ingress") }}
 {{- $networking := dict "address" "$(INSTANCE_IP)" "port" $port }}
 {{- /* Without an address, `torii-kube` copies the Service's address to each ZoneIngress. */}}
