@@ -237,8 +237,13 @@ impl GatewayApiStatus {
             let proxies = gateways
                 .entry(gateway.clone().unwrap_or_else(of_mesh))
                 .or_default();
-            if let Some(unapplied) = engine_status.unapplied_policies.get(id) {
-                proxies.health.unapplied.extend(unapplied.clone());
+            for (policy, why) in engine_status
+                .unapplied_policies
+                .get(id)
+                .into_iter()
+                .flatten()
+            {
+                why.clone().add_to(&mut proxies.health.unapplied, policy);
             }
             for error in engine_status.withheld.get(id).into_iter().flatten() {
                 proxies.add_withheld(error);

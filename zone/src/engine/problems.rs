@@ -11,7 +11,7 @@ use torii_api_types::status::ProblemCode;
 use torii_index::{PortConflict, ProxyId, ShadowedGateway, UnmatchedReference};
 use torii_ir::{Category, Diagnostic};
 use torii_resource::kinds::{Mesh, MeshGateway};
-use torii_resource::{Kind as _, ResourceKey};
+use torii_resource::{Kind as _, ResourceKey, edge};
 use torii_status_proto::status::v1::{Problem, Severity};
 
 use crate::health::endpoint_health::{BackendHealth, DegradedService};
@@ -180,8 +180,26 @@ fn port_conflict(conflict: &PortConflict) -> Problem {
     }
 }
 
+/// Why an edge policy is not applied as written. Of several, the greatest matters most.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Unapplied {
+    /// It has no effect on some listener or route.
+    NoEffect(String),
+    /// A listener or route cannot enforce it, and fails closed.
+    Unenforceable(String),
+}
+
+impl Unapplied {
+    /// Records this for `policy`, unless something that matters more is known.
+    pub(crate) fn add_to(self, all: &mut BTreeMap<ResourceKey, Self>, policy: &ResourceKey) {
+        if all.get(policy).is_none_or(|known| *known < self) {
+            all.insert(policy.clone(), self);
+        }
+    }
+}
+
 /// The cause by proxy and policy.
-pub(crate) type UnappliedPolicies = BTreeMap<ProxyId, BTreeMap<ResourceKey, String>>;
+pub(crate) type UnappliedPolicies = BTreeMap<ProxyId, BTreeMap<ResourceKey, Unapplied>>;
 
 /// The errors about what each proxy's Envoy rejects.
 pub(crate) type WithheldParts = BTreeMap<ProxyId, Vec<Diagnostic>>;
@@ -280,15 +298,21 @@ impl ConfigErrors {
         true
     }
 
-    /// Returns, for each proxy, why edge policies have no effect on some of its listeners or routes.
+    /// Returns, for each proxy, why edge policies are not applied to some of its listeners or routes.
     pub(crate) fn unapplied_policies(&self) -> UnappliedPolicies {
         let mut all = UnappliedPolicies::new();
         for (error, affected) in &self.affected {
-            if error.category == Category::NotApplied {
-                for id in affected {
-                    let of_proxy = all.entry(id.clone()).or_default();
-                    of_proxy.insert(error.resource.clone(), error.reason.clone());
+            let is_policy = edge::policy_kind(error.resource.kind.as_str()).is_some();
+            let unapplied = match error.category {
+                Category::NotApplied => Unapplied::NoEffect(error.reason.clone()),
+                Category::Configuration if is_policy && error.severity == Severity::Error => {
+                    Unapplied::Unenforceable(format!("{}: {}", error.field, error.reason))
                 }
+                _ => continue,
+            };
+            for id in affected {
+                let of_proxy = all.entry(id.clone()).or_default();
+                unapplied.clone().add_to(of_proxy, &error.resource);
             }
         }
         all

@@ -13,6 +13,8 @@ use torii_resource::gateway_api::status::{ApiCondition, PROGRAMMED};
 use torii_resource::gateway_api::{GATEWAY_TAG, GatewayAddress, MESH_GROUP, NamespacedName};
 use torii_resource::{ResourceKey, Revision};
 
+use crate::engine::problems::Unapplied;
+
 /// Kubernetes rejects the status of a Gateway with more addresses.
 const MAX_ADDRESSES: usize = 16;
 /// Longest text that a condition takes from Envoy or from diagnostics, in characters.
@@ -66,8 +68,8 @@ pub(super) struct ProxyHealth {
     withheld: BTreeMap<ResourceKey, BTreeMap<String, String>>,
     /// Why the Kubernetes cluster runs no proxy.
     deployment_problem: String,
-    /// Why edge policies have no effect on some listener or route.
-    pub(super) unapplied: BTreeMap<ResourceKey, String>,
+    /// Why edge policies are not applied to some listener or route.
+    pub(super) unapplied: BTreeMap<ResourceKey, Unapplied>,
 }
 
 /// The proxies of a Gateway, as far as they concern one of its objects.

@@ -58,7 +58,7 @@ pub fn object_problems(
                     continue;
                 }
                 // Translation reports the cause.
-                if fault.reason == reason::OVERRIDDEN {
+                if [reason::OVERRIDDEN, reason::UNENFORCEABLE].contains(&&*fault.reason) {
                     continue;
                 }
                 problems.push(ReportedProblem {

@@ -10,6 +10,8 @@ use torii_resource::gateway_api::status::{
 use torii_resource::{Resource, ResourceKey, edge};
 use torii_translate::{listener_uses, route_uses};
 
+use crate::engine::problems::Unapplied;
+
 /// Returns `Programmed` for an ancestor that has not accepted the object.
 pub(super) fn not_accepted(ancestor: &ParentStatus) -> ApiCondition {
     let accepted = find(&ancestor.conditions, ACCEPTED);
@@ -27,12 +29,18 @@ pub(super) fn can_be_overridden(policy: &Resource) -> bool {
             .any(|target| ["Gateway", "MeshGateway"].contains(&&*target.reference.kind))
 }
 
-/// Returns `Programmed` for an acknowledged policy that has no effect somewhere, for this `cause`.
-pub(super) fn not_applied(can_be_overridden: bool, cause: &str) -> ApiCondition {
-    if can_be_overridden {
-        ApiCondition::new(PROGRAMMED, false, reason::OVERRIDDEN, cause)
-    } else {
-        ApiCondition::new(PROGRAMMED, true, reason::PARTIALLY_PROGRAMMED, cause)
+/// Returns `Programmed` for an acknowledged policy that is not applied somewhere.
+pub(super) fn not_applied(can_be_overridden: bool, why: &Unapplied) -> ApiCondition {
+    match why {
+        Unapplied::Unenforceable(cause) => {
+            ApiCondition::new(PROGRAMMED, false, reason::UNENFORCEABLE, cause)
+        }
+        Unapplied::NoEffect(cause) if can_be_overridden => {
+            ApiCondition::new(PROGRAMMED, false, reason::OVERRIDDEN, cause)
+        }
+        Unapplied::NoEffect(cause) => {
+            ApiCondition::new(PROGRAMMED, true, reason::PARTIALLY_PROGRAMMED, cause)
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use torii_resource::gateway_api::ParentRef;
 use torii_resource::gateway_api::status::{ListenerStatus, RESOLVED_REFS};
 
 use super::*;
+use crate::engine::problems::Unapplied;
 use crate::gateway_api::certificates::CertificateWarning;
 use crate::testing::id;
 
@@ -366,12 +367,22 @@ fn policy_is_programmed_once_every_proxy_has_its_keys() {
 
     let mut proxies = connected(&[Some(4)]);
     let key = ResourceKey::new("AuthenticationPolicy", "", "jwt.shop");
-    proxies
-        .health
-        .unapplied
-        .insert(key, "not overridable".to_owned());
+    let overridden = Unapplied::NoEffect("not overridable".to_owned());
+    overridden
+        .clone()
+        .add_to(&mut proxies.health.unapplied, &key);
     assert_eq!(fixture.update(proxies), ["jwt False"]);
     assert_eq!(fixture.last("jwt").reason, reason::OVERRIDDEN);
+
+    let mut proxies = connected(&[Some(4)]);
+    for why in [
+        Unapplied::Unenforceable("no address".to_owned()),
+        overridden,
+    ] {
+        why.add_to(&mut proxies.health.unapplied, &key);
+    }
+    fixture.update(proxies);
+    assert_eq!(fixture.last("jwt").reason, reason::UNENFORCEABLE);
 }
 
 #[test]
