@@ -250,6 +250,9 @@ impl Invite {
                 "{failure}. Without that file, this host would create a second installation after its data directory is wiped"
             );
             error::warn(&warning, terminal);
+        } else if !self.host.is_service()? {
+            let note = "give this host an invitation too, with `torii run --invitation-file`. Otherwise it would create a second installation after its data directory is wiped";
+            error::note(note, terminal);
         }
         print(&invitation.encode())?;
         let note = format!(

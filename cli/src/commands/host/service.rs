@@ -34,7 +34,7 @@ impl LocalHost {
         )?)
     }
 
-    fn is_service(&self) -> Result<bool, Failure> {
+    pub(super) fn is_service(&self) -> Result<bool, Failure> {
         Ok(self.dir()?.path() == Path::new(SERVICE_DATA_DIR))
     }
 

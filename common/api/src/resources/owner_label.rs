@@ -317,7 +317,7 @@ pub(crate) fn warning(
             "had no owner and now belongs to {new:?}, which prunes it once its file is removed"
         )),
         (_, Some(owner)) if batch_owner.is_none() => Some(format!(
-            "belongs to owner {owner:?}, whose next apply reverts this change unless its files have it too"
+            "belongs to owner {owner:?}, so make this change in its files too. Applying them can revert it"
         )),
         _ => None,
     }

@@ -191,7 +191,7 @@ async fn change_by_hand_keeps_owner_unless_label_is_emptied() {
         apply(&fixture, "", &[changed_route("c")]).await,
         fixture.delete("/httproutes/a.shop").await,
     ] {
-        assert_warns(&response, "whose next apply reverts this change");
+        assert_warns(&response, "make this change in its files too");
     }
     let released = apply(&fixture, "", &[with_owner(route("d"), "")]).await;
     assert_warns(&released, "no longer belongs");

@@ -29,7 +29,7 @@ const ELECTION_WAIT: Duration = Duration::from_secs(3);
 pub enum NotAMember {
     /// The node was removed or was never a member.
     #[error(
-        "this node was removed from its cluster: {0}. To add it again, delete its node directory, run `torii {1} members add`, and start the node with --join and the printed token"
+        "this node was removed from its cluster: {0}. To add a host of `torii run` again, use `torii host join`. For another node, delete its node directory, run `torii {1} members add`, and start the node with --join and the printed token"
     )]
     Removed(String, ClusterKind),
     /// Another running node has the same name.
