@@ -313,11 +313,12 @@ def lost_quorum(hosts, host):
 
 @event
 def lost_store(hosts, host):
-    """Only a host without the store survives. Its Envoy follows a backup on a new machine."""
+    """Only a host without the store survives. Its Envoy follows a backup on a new machine, although the CA was rotated."""
     edge = hosts.new_machine()
     hosts.invite(edge, flags=" --no-store")
     hosts.serves(edge)
     assert "token" in edge.torii("apply -f -", stdin=marker("api-a", 0), check=False).stderr
+    host.torii("global ca --rotate")
     envoys = [process for process in edge.processes() if process.name() == "envoy"]
     new, lost = hosts.new_machine(), hosts.hosts
     shutil.copytree(host.path(back_up(host)), new.path("/home/admin"), dirs_exist_ok=True)

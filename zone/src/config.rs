@@ -31,6 +31,8 @@ pub use raft::RaftConfig;
 pub const DATAPLANE_PORT: u16 = 5678;
 /// File in the data directory with the global nodes that the zone has discovered, one IP address per line.
 pub const GLOBAL_NODES_FILE: &str = "global-nodes";
+/// The file beside it with the CA certificates of those nodes (PEM). It exists after their first CA rotation.
+pub const GLOBAL_TRUST_BUNDLE_FILE: &str = "global-trust-bundle.crt";
 /// Default port of the diagnostics server.
 pub const DIAGNOSTICS_PORT: u16 = 5680;
 /// Port of the plaintext REST API, which is disabled by default.

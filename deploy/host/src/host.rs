@@ -15,6 +15,7 @@ use torii_auth::token::TEN_YEARS;
 use torii_client::RestClient;
 use torii_client::context::{ContextFile, RedactedString};
 use torii_runtime::{Backoff, clock};
+use torii_zone::config::GLOBAL_TRUST_BUNDLE_FILE;
 
 use crate::control::Responder;
 use crate::data_dir::{CA_FILE, HostFile, NODE_DIR, Standing, ZONE_DIR};
@@ -197,10 +198,15 @@ impl Host {
         });
     }
 
-    /// Returns the CA certificates of the global control plane. Only the node's file follows a rotation.
+    /// Returns the CA certificates of the global control plane. The files of the node and the zone follow a rotation.
     pub(crate) fn ca(&self) -> Result<String, HostError> {
-        let of_node = self.dir.read(&format!("{NODE_DIR}/ca.crt"));
-        of_node.or_else(|_| self.dir.read(CA_FILE))
+        self.dir
+            .read(&format!("{NODE_DIR}/ca.crt"))
+            .or_else(|_| {
+                self.dir
+                    .read(&format!("{ZONE_DIR}/{GLOBAL_TRUST_BUNDLE_FILE}"))
+            })
+            .or_else(|_| self.dir.read(CA_FILE))
     }
 
     /// Returns a client for the node of any host, with this host's token.

@@ -5,18 +5,28 @@ use std::net::IpAddr;
 
 use torii_auth::tls::write_public;
 
-use crate::config::{GLOBAL_NODES_FILE as FILE, GlobalAddress, ZoneConfig};
+use crate::config::{
+    GLOBAL_NODES_FILE as FILE, GLOBAL_TRUST_BUNDLE_FILE, GlobalAddress, ZoneConfig,
+};
 
 /// Saves the addresses that the global has reported. An empty list means that they have not changed.
 pub(super) async fn save(config: &ZoneConfig, nodes: &[String]) {
-    if nodes.is_empty() || !config.discover_global_nodes {
+    write(config, FILE, nodes.join("\n")).await;
+}
+
+/// Saves the CA certificates of the global nodes, with which `torii run` verifies them.
+pub(super) async fn save_trust_bundle(config: &ZoneConfig, pem: String) {
+    write(config, GLOBAL_TRUST_BUNDLE_FILE, pem).await;
+}
+
+async fn write(config: &ZoneConfig, file: &str, text: String) {
+    if text.is_empty() || !config.discover_global_nodes {
         return;
     }
-    let path = config.data_dir.join(FILE);
-    let text = nodes.join("\n");
+    let path = config.data_dir.join(file);
     let written = tokio::task::spawn_blocking(move || write_public(&path, text.as_bytes()));
     if let Ok(Err(error)) = written.await {
-        tracing::warn!(%error, "failed to save the addresses of the global nodes");
+        tracing::warn!(file, %error, "failed to save what is known about the global nodes");
     }
 }
 

@@ -53,6 +53,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
     let reading = async {
         let started = Instant::now();
         let mut detector = SkewDetector::default();
+        let mut saved_bundle = String::new();
         loop {
             match acks.message().await {
                 Ok(Some(ack)) => {
@@ -66,6 +67,11 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
                         });
                     }
                     super::global_nodes::save(&kds.config, &ack.global_nodes).await;
+                    let bundle = connect::trust_bundle(&kds.store).bundle();
+                    if bundle != saved_bundle {
+                        saved_bundle.clone_from(&bundle);
+                        super::global_nodes::save_trust_bundle(&kds.config, bundle).await;
+                    }
                 }
                 Ok(None) => return "the global control plane closed the status stream".to_owned(),
                 Err(status) => return status.to_string(),
