@@ -212,6 +212,17 @@ def bad_setting(hosts, host):
 
 
 @event
+def taken_port(hosts, host):
+    """The error ends by itself once the port is free."""
+    host.shell("sudo systemctl stop torii && sudo systemd-run --unit=holder openssl s_server -nocert -www -accept 5680")
+    wait_until(lambda: host.shell("ss -Hltn sport = :5680").stdout, SECONDS, 0.2)
+    with hosts.visible(other(hosts, host), host.name, "TORII_GLOBAL_DIAGNOSTICS_PORT"):
+        host.shell("sudo systemctl start torii")
+    hosts.serves(host)
+    host.shell("sudo systemctl stop holder")
+
+
+@event
 def file_edit(hosts, host):
     """A file with an error holds back the others."""
     with hosts.visible(host, "bad.yaml"):

@@ -143,12 +143,19 @@ impl Run {
 
         let working = dir.working_settings().map(|text| self.configure(text));
         let working = working.and_then(Result::ok);
+        let mut port_problem = None;
         let checked = self.read_settings().and_then(|text| {
+            let has_worked = dir.working_settings().as_ref() == Some(&text);
             let given = self.configure(text)?;
-            supervisor.check(
-                &given.settings,
-                working.as_ref().map(|working| &working.settings),
-            )?;
+            supervisor.check(&given.settings)?;
+            let working = working.as_ref().map(|working| &working.settings);
+            match supervisor.check_ports(&given.settings, working) {
+                // The settings are not at fault, and the part starts once its port is free.
+                Err(error) if has_worked && !self.validate => {
+                    port_problem = Some(error.to_string())
+                }
+                checked => checked?,
+            }
             if let Some(source) = &given.source
                 && !supervisor.is_running()
                 && !dir.is_used()
@@ -171,6 +178,7 @@ impl Run {
         let options = Options {
             settings: configuration.settings,
             settings_problem,
+            port_problem,
             invitation: configuration.invitation,
             context_file: if self.data_dir.is_some() && flags.config_file.is_none() {
                 dir.file("context.yaml")

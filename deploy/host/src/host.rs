@@ -39,6 +39,7 @@ pub enum Level {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     Settings,
+    Listen,
     Address,
     Membership,
     Part(Part),

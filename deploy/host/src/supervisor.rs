@@ -34,6 +34,8 @@ pub struct Options {
     pub settings: Settings,
     /// Why they are not those that the operator has given, or why they will fail.
     pub settings_problem: Option<String>,
+    /// Why a part cannot listen yet. The problem ends when all parts are ready.
+    pub port_problem: Option<String>,
     /// Without one, an empty host founds an installation.
     pub invitation: Option<InvitationSource>,
     /// The context file of the user's commands.
@@ -110,11 +112,11 @@ impl Supervisor {
             .map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |saved| saved.address)
     }
 
-    /// Checks that the parts can start with `settings`. `working` are those with which they have last started.
+    /// Checks that the parts can start with `settings`, if their ports are free.
     ///
     /// # Errors
     /// Fails with the setting, the cause and the fix.
-    pub fn check(&self, settings: &Settings, working: Option<&Settings>) -> Result<(), HostError> {
+    pub fn check(&self, settings: &Settings) -> Result<(), HostError> {
         if let (Some(name), Some(saved)) = (&settings.name, &self.saved)
             && *name != saved.name
         {
@@ -123,7 +125,18 @@ impl Supervisor {
                 saved.name
             )));
         }
-        settings.check()?;
+        settings.check()
+    }
+
+    /// Checks that the control planes can listen with `settings`. `working` are those with which they have last started.
+    ///
+    /// # Errors
+    /// Fails with the port, the cause and the fix.
+    pub fn check_ports(
+        &self,
+        settings: &Settings,
+        working: Option<&Settings>,
+    ) -> Result<(), HostError> {
         let holds_store = self.saved.as_ref().is_none_or(|saved| saved.holds_store);
         let address = match settings.address {
             Some(address) => address,
@@ -178,6 +191,7 @@ impl Supervisor {
             zone_token: watch::Sender::default(),
         };
         host.set_problem(Topic::Settings, options.settings_problem);
+        host.set_problem(Topic::Listen, options.port_problem);
         let (request_sender, requests) = mpsc::channel(QUEUE_CAPACITY);
         let listening = control::listen(&host.dir, request_sender).inspect_err(|error| {
             let warning =

@@ -127,6 +127,9 @@ impl Service<'_> {
         let host = self.host;
         let pending = self.processes.pending();
         let elapsed = self.started_at.elapsed();
+        if pending.is_empty() {
+            host.set_problem(Topic::Listen, None);
+        }
         let problems = host.problems.borrow().clone();
         if pending.is_empty()
             && !problems.contains_key(&Topic::Settings)
