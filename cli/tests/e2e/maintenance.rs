@@ -159,6 +159,39 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     let restored = restore(file, &["--yes"]).await.unwrap();
     assert_eq!(restored["changes"], plan["changes"]);
     wait_for_change_header(&deployment, "the restored route is served", "before").await;
+    // A client of the REST API has only the copy that the node saves.
+    let mut saved_by_node = Vec::new();
+    for node in deployment.globals() {
+        let keys = deployment
+            .layout()
+            .cluster_dir()
+            .join(node.name())
+            .join("store.keys");
+        for entry in std::fs::read_dir(deployment.layout().data_dir(node.name())).unwrap() {
+            let path = entry.unwrap().path();
+            if path
+                .extension()
+                .is_some_and(|extension| extension == "backup")
+            {
+                saved_by_node.push([path, keys.clone()].map(|path| path.display().to_string()));
+            }
+        }
+    }
+    let [[saved, node_keys]] = &saved_by_node[..] else {
+        panic!("{saved_by_node:?}");
+    };
+    let undo = torii(&[
+        "global",
+        "snapshot",
+        "restore",
+        saved,
+        "--key-file",
+        node_keys,
+        "--dry-run",
+    ])
+    .await
+    .unwrap();
+    assert!(undo.contains("web.kuma-demo would be updated"), "{undo}");
     restore(restored["savedTo"].as_str().unwrap(), &["--yes"])
         .await
         .unwrap();

@@ -140,7 +140,19 @@ async fn stopped_gateway_is_expected_unless_it_deletes_its_saved_configuration()
     apply_kuma_change(&deployment, "ready", "60s")
         .await
         .unwrap();
+    let has_saved_configuration = || {
+        let mut files = std::fs::read_dir(deployment.layout().data_dir(west.name())).unwrap();
+        files.any(|file| file.unwrap().path().extension() == Some("config".as_ref()))
+    };
+    wait_until("the configuration is saved", DEADLINE, || async {
+        has_saved_configuration()
+            .then_some(())
+            .ok_or_else(String::new)
+    })
+    .await
+    .unwrap();
     west.stop().await;
+    assert!(!has_saved_configuration());
     let output = apply_kuma_change(&deployment, "one", "60s").await.unwrap();
     assert!(!output.contains("gateway-west"), "{output}");
     check_status(&deployment).await.unwrap();

@@ -278,5 +278,16 @@ mod tests {
             view.epoch(),
             "a store with data was replaced"
         );
+
+        // A recovery must not finalize an upgrade.
+        let mut backup = read(&dir).unwrap();
+        backup.header.cluster_version = ClusterVersion::V4.number();
+        let file = File::create(dir.join(BACKUP_FILE)).unwrap();
+        backup.write(file, None).unwrap();
+        let store = Store::open(StoreConfig::single("a", path("older")), None)
+            .await
+            .unwrap();
+        restore_store(&dir, &store).await.unwrap();
+        assert_eq!(store.view().cluster_version(), ClusterVersion::V4);
     }
 }
