@@ -11,7 +11,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use serde::de::DeserializeOwned;
-use torii_api::resources::write;
+use torii_api::resources::{host_files, write};
 use torii_api::tokens::hosts as tokens;
 use torii_api::tokens::token_records::{self, TokenRecord};
 use torii_api::{AuthenticatedRequest, Precondition, Problem, Routes, UrlPath};
@@ -257,7 +257,12 @@ async fn remove(
     })
     .await?;
     delete_zone(&request, &name).await?;
-    update(&request, |_| vec![record::delete(&name)]).await?;
+    update(&request, |view| {
+        let mut changes = vec![record::delete(&name)];
+        changes.extend(host_files::give_up(view, &name));
+        changes
+    })
+    .await?;
     Ok(Json(RemoveMemberResponse { warnings }))
 }
 

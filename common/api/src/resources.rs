@@ -7,7 +7,7 @@ pub mod default_generators;
 pub(crate) mod edge_policies;
 pub(crate) mod gateway_warnings;
 pub(crate) mod history;
-pub(crate) mod host_files;
+pub mod host_files;
 pub(crate) mod item;
 pub(crate) mod kri;
 pub mod kuma_zones;

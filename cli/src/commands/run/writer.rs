@@ -210,8 +210,9 @@ impl Writer<'_> {
             skip_zones: true,
             ..self.batch.options(true)
         };
-        // An empty body is no failed checkout if there are other documents.
-        options.overwrite |= given.documents().is_empty() && !global.outcomes.is_empty();
+        // No document at all may be a failed checkout.
+        options.prune =
+            options.overwrite || !given.documents().is_empty() || !global.outcomes.is_empty();
         if !send(&zone, given, &options).await?.outcomes.is_empty() {
             self.wait(global).await;
         }

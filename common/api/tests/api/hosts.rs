@@ -90,6 +90,25 @@ async fn files_write_only_what_has_changed_in_them() {
         // No document at all may be a failed checkout.
         ("two", "", "a- b- c+", "c"),
         ("two", "a- b-", "a- b-", ""),
+        // Files that were gone for a moment overwrite no newer write, although another host describes them.
+        ("two", "a+ b- c+", "a+ b- c+", ""),
+        ("api", "a- c-", "a- b- c-", ""),
+        ("two", "", "a- b- c-", "c"),
+        ("two", "a+ b- c+", "a- b- c-", "a c"),
+        ("two", "b-", "a- b- c-", "c"),
+        ("two", "a+ b- c+", "a- b- c-", "a c"),
+        ("two&overwrite=true", "a- b-", "a- b-", ""),
+        // Files that have moved to another host are not pruned.
+        ("two", "", "a- b-", ""),
+        ("two", "d+", "a- b- d+", ""),
+        // A resource returns with its file, although another host has the same hash.
+        ("one", "a- b+ d+", "a- b- d+", "b"),
+        ("two", "e+", "a- b- e+", ""),
+        ("two", "d+ e+", "a- b- d+ e+", ""),
+        // But not over a write from the meantime.
+        ("two", "d+", "a- b- d+", ""),
+        ("api", "e-", "a- b- d+ e-", ""),
+        ("two", "d+ e+", "a- b- d+ e-", "e"),
     ] {
         let documents = files.split_whitespace().map(|word| {
             let (name, version) = word.split_at(1);

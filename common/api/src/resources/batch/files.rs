@@ -1,12 +1,12 @@
 //! Reduces a batch with the parameter `host` to what has changed in that host's files.
 
 use torii_auth::Action;
-use torii_resource::ResourceKey;
 use torii_resource::labels::OwnerName;
+use torii_resource::{Mode, ResourceKey};
 
 use super::{ParsedBatch, TITLE, parse_flag};
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::host_files::FileChanges;
+use crate::resources::host_files::{FileChanges, Permits};
 use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::resources::write;
 use crate::server::problem::Problem;
@@ -15,7 +15,7 @@ use crate::server::problem::Problem;
 #[derive(Default)]
 pub(super) struct Unchanged {
     documents: Vec<WriteIntent>,
-    /// What remains of the files of a host that has none any more.
+    /// The resources that stay although their documents are gone.
     left: Vec<ResourceKey>,
 }
 
@@ -36,14 +36,11 @@ impl ParsedBatch {
             WriteOp::Put(parsed) => Some(&**parsed),
             WriteOp::Delete(_) => None,
         });
-        let mut files = FileChanges::new(&view, host, documents, overwrite);
-        if self.document_count == 0 && !overwrite {
-            self.unchanged.left = files.keep_all(&view, host);
-        }
-        if !owner.prune && !files.removed.is_empty() {
-            // A later request must still find what to prune.
-            files.record = None;
-        }
+        // No document at all may be a failed checkout. For a zone it is usual, and only the client can tell.
+        let is_suspect = self.document_count == 0 && *request.api.mode == Mode::Global;
+        let prune = owner.prune && (overwrite || !is_suspect);
+        let mut files = FileChanges::new(&view, host, documents, Permits { overwrite, prune });
+        self.unchanged.left = std::mem::take(&mut files.kept);
         let indexes = std::mem::take(&mut self.indexes);
         for (intent, index) in std::mem::take(&mut self.intents).into_iter().zip(indexes) {
             if files.changed.contains(intent.key()) {
@@ -72,6 +69,8 @@ impl ParsedBatch {
             return left.clone();
         }
         let view = request.api.store.view();
-        write::differing(&request.api, &request.principal, &view, documents)
+        let mut differing = write::differing(&request.api, &request.principal, &view, documents);
+        differing.extend_from_slice(left);
+        differing
     }
 }
