@@ -233,8 +233,10 @@ def file_edit(hosts, host):
 
 @event
 def missing_directory(hosts, _):
-    """The files are followed although their directory was missing at the last reload."""
-    hosts.author.shell(f"sudo mv {FILES} {FILES}.old && sudo systemctl reload torii && sudo mv {FILES}.old {FILES}")
+    """The files are missed, and then followed, although their directory was missing at the last reload."""
+    with hosts.visible(hosts.author, "are gone"):
+        hosts.author.shell(f"sudo mv {FILES} {FILES}.old && sudo systemctl reload torii")
+    hosts.author.shell(f"sudo mv {FILES}.old {FILES}")
     hosts.save("file-a")
 
 

@@ -123,8 +123,6 @@ pub(super) fn parse_address(text: &str) -> Result<IpAddr, &'static str> {
 struct Configuration {
     settings: Settings,
     source: Option<Source>,
-    /// The directory of resources, if it is the source once it exists.
-    absent_dir: Option<PathBuf>,
     invitation: Option<InvitationSource>,
 }
 
@@ -194,13 +192,7 @@ impl Run {
         };
         let source = configuration.source;
         let client = async |host: &Host| {
-            let files = Box::pin(async {
-                let source = match configuration.absent_dir {
-                    Some(dir) => Some(files::wait_for_directory(dir, host, terminal).await),
-                    None => source,
-                };
-                files::follow(source.as_ref(), host, terminal).await
-            });
+            let files = Box::pin(files::follow(source.as_ref(), host, terminal));
             tokio::join!(print_console(host), files).1
         };
         Box::pin(supervisor.run(options, client)).await?;
@@ -246,10 +238,10 @@ impl Run {
         let existing = |name| self.config_file(name).filter(|path| may_exist(path));
         let source = match flags.site.resolve()? {
             Some(site) => Some(Source::Site(Box::new(site))),
-            None => flags
-                .file
-                .or_else(|| existing(RESOURCES_DIR))
-                .map(Source::Files),
+            None => match flags.file {
+                Some(path) => Some(Source::Files(path)),
+                None => self.config_file(RESOURCES_DIR).map(Source::Default),
+            },
         };
         let invitation = match &flags.invitation {
             Some(text) => Some(InvitationSource::Given(Invitation::parse(text)?)),
@@ -266,7 +258,6 @@ impl Run {
             .or_else(|| flags.site.loopback_address());
         Ok(Configuration {
             settings,
-            absent_dir: self.config_file(RESOURCES_DIR).filter(|_| source.is_none()),
             source,
             invitation,
         })

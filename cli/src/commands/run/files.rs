@@ -4,7 +4,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
@@ -88,22 +87,6 @@ pub(super) async fn follow(source: Option<&Source>, host: &Host, terminal: Termi
             () = watcher.changed() => is_start = false,
         }
     }
-}
-
-/// Runs without resources until the directory `dir` exists. It may only be missing for a moment.
-pub(super) async fn wait_for_directory(dir: PathBuf, host: &Host, terminal: Terminal) -> Source {
-    let source = Source::Files(dir.clone());
-    let created = async {
-        let mut watcher = Watcher::new(&source, terminal);
-        while !dir.exists() {
-            watcher.changed().await;
-        }
-    };
-    tokio::select! {
-        () = created => {}
-        never = Box::pin(follow(None, host, terminal)) => never,
-    }
-    source
 }
 
 async fn refuse_requests(host: &Host, reason: &str) -> ! {

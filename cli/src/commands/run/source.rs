@@ -33,19 +33,29 @@ pub(super) enum Source {
     Site(Box<Site>),
     /// `-f`.
     Files(PathBuf),
+    /// The directory `resources` of the service. While it is missing, it counts as empty.
+    Default(PathBuf),
 }
 
 impl Source {
     pub(super) fn batch(&self) -> BatchArgs {
         let files = match self {
             Self::Site(..) => Vec::new(),
-            Self::Files(path) => vec![path.clone()],
+            Self::Files(path) | Self::Default(path) => vec![path.clone()],
         };
         BatchArgs::whole_state(files, OWNER.parse().ok())
     }
 
     pub(super) fn is_empty_directory(&self) -> bool {
-        matches!(self, Self::Files(path) if fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|entry| is_hidden(&entry)))))
+        let (Self::Files(path) | Self::Default(path)) = self else {
+            return false;
+        };
+        match fs::read_dir(path) {
+            Ok(mut entries) => entries.all(|entry| entry.is_ok_and(|entry| is_hidden(&entry))),
+            Err(error) => {
+                error.kind() == io::ErrorKind::NotFound && matches!(self, Self::Default(_))
+            }
+        }
     }
 
     /// Reads the resources. An empty directory has none, and an empty file is an error.
@@ -53,7 +63,7 @@ impl Source {
         match self {
             _ if self.is_empty_directory() => Ok(Manifests::default()),
             Self::Site(site) => Manifests::from_text(site.resources()?),
-            Self::Files(_) => self.batch().read_with(on_skip),
+            Self::Files(_) | Self::Default(_) => self.batch().read_with(on_skip),
         }
     }
 
@@ -73,7 +83,7 @@ impl Source {
             for port in wanted.ports {
                 let fix = match self {
                     Self::Site(site) => site.port_fix(port),
-                    Self::Files(_) => "change the port of its listener",
+                    Self::Files(_) | Self::Default(_) => "change the port of its listener",
                 };
                 check_port(address, port, &wanted.gateway, "--gateway-address", fix)?;
             }
@@ -85,7 +95,7 @@ impl Source {
     fn snapshot(&self) -> (Vec<String>, BTreeSet<PathBuf>) {
         let paths = match self {
             Self::Site(site) => site.files(),
-            Self::Files(path) => vec![path.clone()],
+            Self::Files(path) | Self::Default(path) => vec![path.clone()],
         };
         let mut dirs = BTreeSet::new();
         for path in &paths {
@@ -111,7 +121,7 @@ impl std::fmt::Display for Source {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Site(_) => f.write_str("the flags of `torii run`"),
-            Self::Files(path) => write!(f, "the files in {}", path.display()),
+            Self::Files(path) | Self::Default(path) => write!(f, "the files in {}", path.display()),
         }
     }
 }
