@@ -212,6 +212,14 @@ def bad_setting(hosts, host):
 
 
 @event
+def quick_return(hosts, host):
+    """A removed host joins again before its node has noticed the removal."""
+    inviter = other(hosts, host)
+    inviter.shell(guide(6).replace("NAME", host.name))
+    host.shell(guide(4, 1).replace("INVITATION", inviter.shell(guide(4)).stdout.strip()))
+
+
+@event
 def taken_port(hosts, host):
     """The error ends by itself once the port is free."""
     host.shell("sudo systemctl stop torii && sudo systemd-run --unit=holder openssl s_server -nocert -www -accept 5680")

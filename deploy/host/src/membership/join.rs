@@ -66,7 +66,7 @@ impl Membership<'_> {
         host.dir.write(TOKEN_FILE, credentials.zone_token)?;
         self.joined_at = Some(Instant::now());
         (host.log)(Level::Note, &format!("joined as the host {}", saved.name));
-        Ok(())
+        self.drop_removed_node(node).await
     }
 
     /// Returns `None` if the invitation is valid, but not needed.
@@ -101,10 +101,15 @@ impl Membership<'_> {
                 Err(error) => failures.push(error),
             }
         }
+        // The zone of a removed host may still be connected to that host's own node.
+        let mut is_disowned = false;
+        for (node, _) in &answering {
+            is_disowned |= saved.holds_store && self.is_disowned_by(*node).await;
+        }
+        if !answering.is_empty() && !is_disowned && self.is_member_like(invitation).await {
+            return Ok(None);
+        }
         for (node, client) in answering {
-            if self.is_member_like(invitation).await {
-                return Ok(None);
-            }
             let has_address = saved.standing != Standing::Waiting && !saved.address.is_loopback();
             let address = match host.settings.address {
                 Some(address) => address,

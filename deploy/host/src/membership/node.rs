@@ -240,6 +240,25 @@ impl Membership<'_> {
         host.update(|saved| saved.epoch = 0)
     }
 
+    /// Returns whether `peer` rejects this host's token, or does not list the host.
+    pub(super) async fn is_disowned_by(&self, peer: IpAddr) -> bool {
+        match self.ask(peer).await {
+            Ok(answer) => answer.role == StoreRole::None,
+            Err(error) => matches!(error, HostError::Client(cause) if cause.status() == Some(401)),
+        }
+    }
+
+    /// Sets the host's node aside if `peer` does not have it as a member. The node may not have noticed its removal.
+    pub(super) async fn drop_removed_node(&self, peer: IpAddr) -> Result<(), HostError> {
+        if NodeDir::exists(&self.host.dir.file(NODE_DIR))
+            && let Ok(answer) = self.ask(peer).await
+            && answer.role == StoreRole::Joining
+        {
+            self.set_aside(peer).await?;
+        }
+        Ok(())
+    }
+
     async fn stop_node(&self) {
         let host = self.host;
         host.want(|wanted| wanted.node = None);
