@@ -365,6 +365,7 @@ def returning_store(hosts, host):
     """All voters return after a backup was restored at an address that they do not know."""
     new, lost = hosts.new_machine(), hosts.hosts
     shutil.copytree(host.path(back_up(host)), new.path("/home/admin"), dirs_exist_ok=True)
+    assert "still holds the store" in new.shell(guide(7, 1), check=False).stderr
     for machine in lost:
         machine.power_off()
     new.shell(guide(7, 1))

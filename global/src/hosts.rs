@@ -32,7 +32,7 @@ use utoipa_axum::routes;
 use crate::status::gossip::SharedStatus;
 pub(crate) use calls::call_missing_hosts;
 use record::Host;
-pub(crate) use record::{ca_certificate, has_tokens, names, record_keys};
+pub(crate) use record::{ca_certificate, has_tokens, names, record_keys, store_addresses};
 
 /// Time in which a zone whose token is revoked is disconnected, and every node knows it.
 const DISCONNECT_TIME: Duration = Duration::from_secs(10);

@@ -124,6 +124,8 @@ impl CaCommand {
                 error::note(describe_phase(status.phase), terminal);
             }
             if status.phase == Some(CaRotationPhase::Complete) {
+                let note = "save a new backup. Earlier ones have the retired CA, so nothing connects to a cluster that is recovered from them";
+                error::note(note, terminal);
                 return Ok(Exit::Success);
             }
             if started.elapsed() >= limit {

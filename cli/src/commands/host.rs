@@ -316,7 +316,7 @@ impl Recover {
             .request::<()>(Request::Membership(request), "recovering", terminal)
             .await?;
         print(&format!(
-            "recovered: {loss}\nAdd hosts with `torii host invite`, and give up lost ones with `torii host remove`"
+            "recovered: {loss}\nIf lost hosts return, start them one at a time: together they can accept writes, which are lost when they rejoin.\nAdd hosts with `torii host invite`, and give up lost ones with `torii host remove`"
         ))
     }
 }

@@ -16,7 +16,7 @@ use torii_client::context::{Context, RedactedString};
 use torii_client::{ClientError, RestClient};
 use torii_cluster::ClusterKind;
 use torii_cluster::node_dir::NodeDir;
-use torii_global::backup::recovery::BACKUP_FILE;
+use torii_global::backup::recovery::{BACKUP_FILE, FormerHosts};
 use torii_zone::config::GLOBAL_NODES_FILE;
 
 use crate::contexts::{self, Contexts};
@@ -355,6 +355,17 @@ impl<'a> Membership<'a> {
         }
         let backup = BASE64.decode(backup.expose());
         let backup = backup.map_err(|error| HostError::Other(error.to_string()))?;
+        // The running hosts would follow the backup, so a drill must not get this far.
+        let former =
+            FormerHosts::read(&backup).map_err(|error| HostError::Other(error.to_string()))?;
+        for (name, address) in former.addresses {
+            let api = SocketAddr::new(address, host.settings.ports.global_api);
+            if is_verified(&network::client(api, former.ca.clone(), None)?).await {
+                return Err(HostError::Other(format!(
+                    "the host {name} still holds the store at {address}, so nothing was changed. Run `torii global snapshot restore` there, or `torii host recover` if it has no quorum. To use this host instead, stop that one first"
+                )));
+            }
+        }
         let address = host.settings.address.or_else(|| network::own_address(&[]));
         let address = address.ok_or_else(|| {
             HostError::Setting(

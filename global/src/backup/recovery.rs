@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -66,6 +67,37 @@ fn read(dir: &Path) -> io::Result<Backup> {
     Backup::read(BufReader::new(File::open(dir.join(BACKUP_FILE))?), None)
 }
 
+/// Returns the certificate (PEM) of the issuing CA. The store has it only after a rotation, or with hosts.
+fn ca_certificate(view: &View) -> Option<String> {
+    match ca_state::load(view, torii_cluster::ClusterKind::Global) {
+        Some(rotation) => rotation.trust_bundle.trusted.first().cloned(),
+        None => hosts::ca_certificate(view),
+    }
+}
+
+/// The hosts that held the store when a backup was saved.
+#[derive(Debug, Default)]
+pub struct FormerHosts {
+    /// The certificate of the CA that issues theirs (PEM).
+    pub ca: String,
+    /// Their names and addresses.
+    pub addresses: Vec<(String, IpAddr)>,
+}
+
+impl FormerHosts {
+    /// Reads an unencrypted backup.
+    ///
+    /// # Errors
+    /// Fails if it is damaged.
+    pub fn read(backup: &[u8]) -> io::Result<Self> {
+        let view: View = Backup::read(backup, None)?.resources.into_iter().collect();
+        Ok(Self {
+            ca: ca_certificate(&view).unwrap_or_default(),
+            addresses: hosts::store_addresses(&view),
+        })
+    }
+}
+
 /// Writes the cluster's issuing CA to a new node directory.
 pub(crate) fn restore_ca(dir: &Path, node_dir: &Path) -> Result<(), RecoveryError> {
     let view: View = read(dir)?.resources.into_iter().collect();
@@ -73,18 +105,9 @@ pub(crate) fn restore_ca(dir: &Path, node_dir: &Path) -> Result<(), RecoveryErro
         .get(&ResourceKey::of::<GlobalSecret>("", CA_KEY))
         .and_then(|secret| secret.decode::<GlobalSecret>().ok()?.data)
         .ok_or(RecoveryError::NoCaKey)?;
-    // The store has the certificate only after a rotation, or with hosts.
-    let certificate = match ca_state::load(&view, torii_cluster::ClusterKind::Global) {
-        Some(rotation) => rotation
-            .trust_bundle
-            .trusted
-            .first()
-            .cloned()
-            .unwrap_or_default(),
-        None => match hosts::ca_certificate(&view) {
-            Some(certificate) => certificate,
-            None => fs::read_to_string(dir.join(CA_CERTIFICATE))?,
-        },
+    let certificate = match ca_certificate(&view) {
+        Some(certificate) => certificate,
+        None => fs::read_to_string(dir.join(CA_CERTIFICATE))?,
     };
     let ca = Ca::from_pem(&certificate, &String::from_utf8_lossy(&key))?;
     fs::create_dir_all(node_dir)?;

@@ -66,6 +66,14 @@ pub(crate) fn names(view: &View) -> Vec<String> {
     Host::all(view).map(|(name, _)| name.to_owned()).collect()
 }
 
+/// Returns the names and addresses of the hosts that hold the store.
+pub(crate) fn store_addresses(view: &View) -> Vec<(String, IpAddr)> {
+    let hosts = Host::all(view).filter(|(_, host)| host.holds_store);
+    hosts
+        .map(|(name, host)| (name.to_owned(), host.address))
+        .collect()
+}
+
 /// Returns whether a zone is that of a host whose tokens are valid.
 pub(crate) fn has_tokens(state: &ProjectedState<'_>, zone: &str) -> bool {
     let record = state.stored(&key(zone));
