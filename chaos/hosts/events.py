@@ -250,7 +250,13 @@ def missing_directory(hosts, _):
 
 @event
 def damaged_state(hosts, host):
-    host.shell("sudo truncate --size 9 /var/lib/torii/run/host.json && sudo systemctl restart torii")
+    """Without `host.json` and its copy, only the gateways run. The copy alone is enough for everything."""
+    file = "/var/lib/torii/run/host.json"
+    with hosts.visible(other(hosts, host), host.name):
+        host.shell(f"sudo sh -c 'cp -p {file} {file}.good && truncate --size 9 {file} {file}.copy' && sudo systemctl restart torii")
+    hosts.serves(host)
+    assert "only the gateways run" in host.shell("systemctl status torii").stdout
+    host.shell(f"sudo mv {file}.good {file}.copy && sudo systemctl restart torii")
     hosts.serves(host)
 
 

@@ -156,7 +156,7 @@ impl Run {
             }
             if let Some(source) = &given.source
                 && !supervisor.is_running()
-                && !dir.is_used()
+                && supervisor.is_new()
             {
                 source.check(given.settings.gateway_address)?;
             }

@@ -15,6 +15,10 @@ use crate::HostError;
 const HOST_FILE: &str = "host.json";
 /// Nothing can start without the host file, so it has a copy.
 const HOST_FILE_COPY: &str = "host.json.copy";
+/// The saved configuration of a proxy is valid only for its flags, which have the host's address.
+const ADDRESS_FILE: &str = "address";
+/// Both commands keep an empty host from founding an installation, which a plain start would do.
+const REPAIR: &str = "Restore that file. Or stop Torii, empty the directory, and run `torii host join` or `torii host recover --backup`";
 /// The directory itself cannot be locked, because a write of the context file in it does that.
 const LOCK_FILE: &str = "lock";
 /// The CA certificates of the global control plane.
@@ -30,9 +34,10 @@ pub(crate) const PROXIES_DIR: &str = "proxies";
 /// Holds a backup until the host's node has restored it.
 pub(crate) const RECOVERY_DIR: &str = "recovery";
 /// What a first start creates, besides the context file.
-const OWN_FILES: [&str; 7] = [
+const OWN_FILES: [&str; 8] = [
     HOST_FILE,
     HOST_FILE_COPY,
+    ADDRESS_FILE,
     CA_FILE,
     TOKEN_FILE,
     GLOBAL_DIR,
@@ -68,7 +73,7 @@ pub(crate) struct HostFile {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Standing {
-    /// It waits to join, or for a backup. It runs nothing.
+    /// It waits to join, for a backup, or for its host file. It runs no control plane.
     Waiting,
     /// Its node creates the store. Only this and the next state allow that.
     Founding,
@@ -153,12 +158,12 @@ impl DataDir {
         let read = |path: &Path| io::Result::Ok(serde_json::from_slice(&fs::read(path)?)?);
         match read(&path).or_else(|error| read(&self.file(HOST_FILE_COPY)).map_err(|_| error)) {
             Ok(host) => Ok(Some(host)),
-            Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                Err(HostError::Read { path, source })
-            }
+            Err(source) if source.kind() != io::ErrorKind::NotFound => Err(HostError::Setting(
+                format!("failed to read {}: {source}. {REPAIR}", path.display()),
+            )),
             Err(_) => match OWN_FILES.iter().find(|name| self.file(name).exists()) {
                 Some(name) => Err(HostError::Setting(format!(
-                    "{} exists, but {HOST_FILE} does not. If this is a host of Torii, restore that file, or empty the directory and join again. Otherwise correct --data-dir",
+                    "{} exists, but {HOST_FILE} does not. If this is no host of Torii, correct --data-dir. {REPAIR}",
                     self.file(name).display()
                 ))),
                 None => Ok(None),
@@ -170,7 +175,13 @@ impl DataDir {
         // Serializing strings and numbers cannot fail.
         let json = serde_json::to_vec_pretty(host).unwrap_or_default();
         self.write(HOST_FILE, &json)?;
-        self.write(HOST_FILE_COPY, &json)
+        self.write(HOST_FILE_COPY, &json)?;
+        self.write(ADDRESS_FILE, host.address.to_string())
+    }
+
+    /// Returns the last saved address, even if the host file is lost.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.read(ADDRESS_FILE).ok()?.parse().ok()
     }
 
     /// Undoes a first start that has failed before the host could hold anything of value.

@@ -70,6 +70,10 @@ impl Wanted {
         has_ipv6: bool,
     ) -> BTreeMap<Part, Arguments> {
         let mut parts = BTreeMap::new();
+        for proxy in &self.proxies {
+            let arguments = self.proxy(dir, settings, proxy, has_ipv6);
+            parts.insert(Part::Proxy(proxy.clone()), arguments);
+        }
         if self.host.standing == Standing::Waiting {
             return parts;
         }
@@ -79,10 +83,6 @@ impl Wanted {
             parts.insert(Part::Global, self.global(dir, settings, start));
         }
         parts.insert(Part::Zone, self.zone(dir, settings));
-        for proxy in &self.proxies {
-            let arguments = self.proxy(dir, settings, proxy, has_ipv6);
-            parts.insert(Part::Proxy(proxy.clone()), arguments);
-        }
         parts
     }
 

@@ -51,6 +51,8 @@ pub struct Supervisor {
     /// `None` if another process runs the host.
     lock: Option<File>,
     saved: Option<HostFile>,
+    /// Why the host file cannot be used. Only the gateways run then.
+    damage: Option<String>,
     /// Set if this process is, or checks, the result of a reload.
     adopted: Option<Vec<HandedOver>>,
     signals: Signals,
@@ -91,13 +93,24 @@ impl Supervisor {
                     .to_owned(),
             )
         })?;
+        let (saved, damage) = match dir.load() {
+            Ok(saved) => (saved, None),
+            Err(error) if gateways::saved_proxies(&dir).is_empty() => return Err(error),
+            Err(error) => (None, Some(format!("only the gateways run: {error}"))),
+        };
         Ok(Self {
-            saved: dir.load()?,
+            saved,
+            damage,
             lock: dir.lock()?,
             dir,
             adopted,
             signals,
         })
+    }
+
+    /// Returns whether the data directory is empty.
+    pub fn is_new(&self) -> bool {
+        self.saved.is_none() && self.damage.is_none()
     }
 
     /// Returns whether the host's parts run already, so that they have their ports.
@@ -107,9 +120,9 @@ impl Supervisor {
 
     /// Returns the address of the control planes if the settings give none.
     pub fn address(&self) -> IpAddr {
-        self.saved
-            .as_ref()
-            .map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |saved| saved.address)
+        let saved = self.saved.as_ref().map(|saved| saved.address);
+        let address = saved.or_else(|| self.dir.address());
+        address.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
     }
 
     /// Checks that the parts can start with `settings`, if their ports are free.
@@ -174,7 +187,7 @@ impl Supervisor {
                 self.dir.path().display()
             )));
         }
-        let is_new = self.saved.is_none();
+        let is_new = self.is_new();
         let wanted = self.wanted(&options)?;
         let (apply_requests, applies) = mpsc::channel(QUEUE_CAPACITY);
         let host = Host {
@@ -198,10 +211,24 @@ impl Supervisor {
                 format!("failed to listen for `torii host`: {error}. SIGHUP still reloads");
             (host.log)(Level::Warning, &warning);
         });
-        let (membership_requests, memberships) = mpsc::channel(QUEUE_CAPACITY);
+        let (membership_requests, mut memberships) =
+            mpsc::channel::<(_, control::Responder)>(QUEUE_CAPACITY);
+        let damage = self.damage.take();
+        let membership = async {
+            let Some(damage) = damage else {
+                return Membership::new(&host, options.invitation)
+                    .run(memberships)
+                    .await;
+            };
+            host.set_problem(Topic::Membership, Some(damage.clone()));
+            while let Some((_, responder)) = memberships.recv().await {
+                responder.reply(Err::<(), _>(&damage));
+            }
+            std::future::pending().await
+        };
         let tasks = async {
             tokio::select! {
-                error = Membership::new(&host, options.invitation).run(memberships) => error,
+                error = membership => error,
                 never = gateways::follow(&host) => never,
                 never = host.report_problems() => never,
                 never = client(&host) => never,
@@ -240,7 +267,7 @@ impl Supervisor {
 
     fn wanted(&self, options: &Options) -> Result<Wanted, HostError> {
         let settings = &options.settings;
-        let is_founder = options.invitation.is_none();
+        let is_founder = options.invitation.is_none() && self.damage.is_none();
         let host = self.saved.clone().unwrap_or_else(|| HostFile {
             name: settings.name.clone().unwrap_or_else(default_name),
             address: settings.address.unwrap_or_else(|| self.address()),
