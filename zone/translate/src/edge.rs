@@ -28,6 +28,7 @@ use torii_gateway_api::edge::{
 use torii_index::GatewayGroupView;
 use torii_ir::edge::{AccessCheck, AddressRule, Challenges, ClientSettings};
 use torii_ir::{self as ir, Action, Category, DiagnosticLocation, Diagnostics, Source};
+use torii_resource::ResourceKey;
 use torii_resource::edge::Exemptions;
 use torii_resource::hostname::covers;
 use torii_status_proto::status::v1::Severity;
@@ -378,9 +379,10 @@ pub(crate) fn report_not_applied(
 }
 
 /// Returns the address rules of a TCP route or TLS route and their policies, or why its connections must be closed.
-/// Reports the other policies, which need HTTP.
+/// Reports that for `routes`, each with the path of its rule, and reports the other policies, which need HTTP.
 pub(crate) fn for_stream<'a>(
     attached: impl IntoIterator<Item = &'a AttachedPolicy>,
+    routes: &[(ResourceKey, &str)],
     view: &GatewayGroupView,
     xds_name: &str,
     report: &mut Diagnostics,
@@ -388,16 +390,17 @@ pub(crate) fn for_stream<'a>(
     let attached: Vec<_> = attached.into_iter().collect();
     let mut rules = Vec::new();
     let mut checks = Vec::new();
+    let mut fault = None;
     let lacks_address = client::is_masqueraded(view) && !client::has_proxy_protocol(&attached);
     if client::has_irreconcilable_fields(&attached) {
-        return Err("two ClientTrafficPolicies of the listener conflict; see their status");
+        fault = Some("two ClientTrafficPolicies of the listener conflict; see their status");
     }
     for policy in attached.into_iter().map(|attached| &*attached.policy) {
         match (&policy.content, policy.kind) {
             (Err(_), "AuthorizationPolicy" | ResolvedClientTraffic::KIND)
                 if policy.fails_closed() =>
             {
-                return Err("a policy of the listener or route is invalid; see its status");
+                fault.get_or_insert("a policy of the listener or route is invalid; see its status");
             }
             (Ok(PolicyContent::Closed(_)), _)
             | (_, BackendTraffic::KIND | GlobalTraffic::KIND | ResolvedClientTraffic::KIND) => {}
@@ -414,9 +417,12 @@ pub(crate) fn for_stream<'a>(
                     report.error(
                         DiagnosticLocation { xds_name, resource },
                         "spec.sourceIPs",
-                        client::NO_ADDRESS,
+                        format!(
+                            "{}; until then, its routes there close all connections",
+                            client::NO_ADDRESS
+                        ),
                     );
-                    return Err(client::NO_ADDRESS);
+                    fault.get_or_insert(client::NO_ADDRESS);
                 }
                 if let Some(rule) = addresses {
                     rules.push(rule.clone());
@@ -439,7 +445,14 @@ pub(crate) fn for_stream<'a>(
             ),
         }
     }
-    Ok((rules, checks))
+    let Some(fault) = fault else {
+        return Ok((rules, checks));
+    };
+    for (resource, rule) in routes {
+        let reason = format!("closes all connections, because {fault}");
+        report.error(DiagnosticLocation { xds_name, resource }, *rule, reason);
+    }
+    Err(fault)
 }
 
 /// Reports the policies of a UDP listener, none of which applies.

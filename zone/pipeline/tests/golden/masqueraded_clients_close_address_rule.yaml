@@ -5,6 +5,25 @@ spec:
   gatewayClassName: torii
   listeners:
   - {name: http, port: 8080, protocol: HTTP}
+  - {name: tcp, port: 5432, protocol: TCP}
+---
+type: TCPRoute
+name: db.ns
+spec:
+  parentRefs: [{name: edge, sectionName: tcp}]
+  rules: [{backendRefs: [{name: shop, port: 80}]}]
+---
+type: AuthorizationPolicy
+name: db.ns
+spec:
+  targetRefs: [{kind: TCPRoute, name: db}]
+  sourceIPs: {allow: [10.0.0.0/16]}
+---
+type: AuthorizationPolicy
+name: tcp.ns
+spec:
+  targetRefs: [{kind: Gateway, name: edge, sectionName: tcp}]
+  sourceIPs: {allow: [10.0.0.0/8]}
 ---
 type: HTTPRoute
 name: shop.ns

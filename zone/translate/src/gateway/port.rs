@@ -205,13 +205,17 @@ impl Translator {
                 edge::report_not_applied(&source, cause, &port.name, report);
             }
         }
+        let rules: Vec<_> = routes
+            .clone()
+            .map(|route| (route.key.clone(), "conf"))
+            .collect();
         attached.extend(
             routes
                 .flat_map(|route| edge::kuma::of_route(&view.edge_policies, &route.key))
                 .cloned(),
         );
         route.map(
-            |route| match edge::for_stream(&attached, view, &port.name, report) {
+            |route| match edge::for_stream(&attached, &rules, view, &port.name, report) {
                 Ok((addresses, checks)) => Traffic::Tcp(ir::TcpRoute {
                     addresses,
                     checks,

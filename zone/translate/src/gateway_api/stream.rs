@@ -158,6 +158,7 @@ fn forward(
         .chain(route.rules.iter().flat_map(|rule| &rule.policies));
     let (addresses, checks) = match edge::for_stream(
         attached,
+        &[(route.resource.key(), "spec.rules[0]")],
         input.view,
         &port::port_name(input.gateway, listener),
         report,
