@@ -163,15 +163,19 @@ readinessProbe:
 {{- end }}
 
 {{/*
-Rejects a Secret that lacks a key. Takes the context, the value's path, the Secret's name and the key.
+Rejects a Secret that lacks a key, or has something else in it. Takes the context, the value's path, the Secret's name and the key.
 A Secret that does not exist passes, because another tool may create it later, and pods wait for it.
 */}}
 {{- define "torii.checkSecret" -}}
 {{- $name := index . 2 }}
+{{- $key := last . }}
+{{- $certificate := list "a PEM certificate" "BEGIN CERTIFICATE" }}
+{{- $shapes := dict "ca.crt" $certificate "tls.crt" $certificate "tls.key" (list "a PEM key" "PRIVATE KEY") "token" (list "a token" "^[-\\w]+(\\.[-\\w]+){2}$") }}
+{{- $shape := get $shapes $key | default (list "a value" ".") }}
 {{- if $name }}
 {{- with lookup "v1" "Secret" (first .).Release.Namespace $name }}
-{{- if not (get (.data | default dict) (last $) | b64dec | trim) }}
-{{- fail (printf "%s is %s, but that Secret has nothing in the key %q. Create it again with --from-file=%s=FILE" (index $ 1) $name (last $) (last $)) }}
+{{- if not (get (.data | default dict) $key | b64dec | trim | regexMatch (last $shape)) }}
+{{- fail (printf "%s is %s, but that Secret lacks %s in the key %q. Create it again with --from-file=%s=FILE" (index $ 1) $name (first $shape) $key $key) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -3,6 +3,7 @@
 {{- $controlPlane := .Values.controlPlane }}
 {{- $replicas := int (include "torii.replicas" .) }}
 {{- $isStandalone := eq $mode "standalone" }}
+{{- $_ := required "controlPlane.storage must not be null. Leave it out to get the defaults" $controlPlane.storage }}
 {{- if and $isStandalone $controlPlane.storage.storageClassName }}
 {{- fail "controlPlane.storage.storageClassName is not allowed in standalone mode, which has no volume. Remove it" }}
 {{- end }}
@@ -28,6 +29,16 @@
 {{- end }}
 {{- if lt $replicas 1 }}
 {{- fail (printf "controlPlane.replicas is %d, but must be at least 1" $replicas) }}
+{{- end }}
+{{- $installedWorkload := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | default (lookup "apps/v1" "Deployment" .Release.Namespace $name) | default dict }}
+{{- range dig "spec" "template" "spec" "containers" list $installedWorkload }}
+{{- range .env }}
+{{- if and (eq .name "TORII_ZONE_NAME") (eq $mode "global") }}
+{{- fail (printf "mode is global, but this release runs the zone %s, whose gateways would lose it. Install the global control plane as another release" .value) }}
+{{- else if and (eq .name "TORII_ZONE_NAME") (ne .value (toString $controlPlane.zone)) }}
+{{- fail (printf "controlPlane.zone is %v, but this release runs the zone %s, which cannot be renamed. Set controlPlane.zone=%s" $controlPlane.zone .value .value) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- if and (not $isStandalone) (gt $replicas 1) (not $controlPlane.affinity) (not $controlPlane.allowSharedNodes) }}
 {{- $nodes := int (include "torii.usableNodes" .) }}

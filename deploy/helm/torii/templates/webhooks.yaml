@@ -15,7 +15,7 @@
 {{- $where := printf "The release %s in the namespace %s" (get $other "meta.helm.sh/release-name") (get $other "meta.helm.sh/release-namespace") }}
 {{- if not $otherMode }}
 {{- else if ne (list $mode $otherMode | sortAlpha | join " ") "global zone" }}
-{{- fail (printf "%s already reads all objects in %s mode. Give both releases different watchNamespaces" $where $otherMode) }}
+{{- fail (printf "%s already reads all objects in %s mode. Give both releases different watchNamespaces, or see \"Share a cluster\" in the installation guide" $where $otherMode) }}
 {{- else if or (ne $isShared "true") (ne (get $other "torii.io/shared-cluster") "true") }}
 {{- fail (printf "%s runs a %s control plane in this cluster. Set sharedCluster=true on it with `helm upgrade --reuse-values`, and on this release" $where $otherMode) }}
 {{- end }}
