@@ -7,6 +7,9 @@
 # Actual: the body yields `None`. Only `is_end_stream()`, which is false, shows the difference.
 # Workaround: check `is_end_stream()` when the body ends.
 #
+# hyper 1.13.1 with h2 0.4.21 yields an error instead, but its reason is NO_ERROR. A server that forwards the body resets
+# its own request with that reason, which the next server takes for a clean end.
+#
 # Exits 0 if the behavior reproduces, and non-zero otherwise.
 # Requires bash and cargo. Downloads the crates from crates.io.
 set -euo pipefail
@@ -16,7 +19,7 @@ trap 'rm -rf "$dir"' EXIT
 cd "$dir"
 unset CARGO_TARGET_DIR
 mkdir src
-cat >Cargo.toml <<'TOML'
+cat >template.toml <<'TOML'
 [package]
 name = "demo"
 version = "0.0.0"
@@ -25,9 +28,9 @@ edition = "2021"
 [workspace]
 
 [dependencies]
-h2 = "=0.4.20"
+h2 = "=H2"
 http-body-util = "=0.1.5"
-hyper = { version = "=1.12.0", features = ["http2", "server"] }
+hyper = { version = "=HYPER", features = ["http2", "server"] }
 hyper-util = { version = "=0.1.21", features = ["tokio"] }
 tokio = { version = "=1.54.1", features = ["io-util", "rt", "sync", "time"] }
 
@@ -35,6 +38,7 @@ tokio = { version = "=1.54.1", features = ["io-util", "rt", "sync", "time"] }
 debug = false
 TOML
 cat >src/main.rs <<'RUST'
+use std::error::Error;
 use std::time::Duration;
 
 use http_body_util::BodyExt;
@@ -67,14 +71,22 @@ fn main() {
                 break body;
             }
         };
-        let frame = body.frame().await;
+        let reason = |error: hyper::Error| error.source()?.downcast_ref::<h2::Error>()?.reason();
+        let frame = body.frame().await.map(|frame| frame.map_err(reason));
         println!("{frame:?}, is_end_stream: {}", body.is_end_stream());
     });
 }
 RUST
-output=$(cargo run --quiet)
-echo "request body after the keepalive timeout: $output"
-if [ "$output" != 'None, is_end_stream: false' ]; then
-    echo 'hyper no longer behaves as described at the top of this script.' >&2
-    exit 1
-fi
+# Usage: expect HYPER H2 OUTPUT
+expect() {
+    sed -e "s/HYPER/$1/" -e "s/H2/$2/" template.toml >Cargo.toml
+    rm -f Cargo.lock
+    output=$(cargo run --quiet)
+    echo "hyper $1, request body after the keepalive timeout: $output"
+    if [ "$output" != "$3" ]; then
+        echo 'hyper no longer behaves as described at the top of this script.' >&2
+        exit 1
+    fi
+}
+expect 1.12.0 0.4.20 'None, is_end_stream: false'
+expect 1.13.1 0.4.21 'Some(Err(Some(NO_ERROR))), is_end_stream: false'
