@@ -296,6 +296,21 @@ def api_edit(hosts, host):
 
 
 @event
+def api_deletion(hosts, host):
+    """A file that is briefly missing does not bring a deleted route back."""
+    author, file = hosts.author, f"{FILES}/file-a.yaml"
+    host.torii("delete httproute file-a")
+    author.shell(f"sudo mv {file} /var/tmp")
+    hosts.save("file-b")
+    with hosts.visible(host, "HTTPRoute file-a", "apply-files"):
+        author.shell(f"sudo mv /var/tmp/file-a.yaml {file}")
+    hosts.save("file-b")
+    if host.torii("get httproute file-a", check=False).returncode == 0:
+        hosts.count("lost_writes", "the deleted route is back")
+    author.shell(guide(3, 1))
+
+
+@event
 def key_rotation(hosts, host):
     """The hosts replace the tokens of their zones and proxies, once their keys are gone."""
     for kind, flags in (("zone", ""), ("dataplane", " --context local")):

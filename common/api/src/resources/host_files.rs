@@ -31,7 +31,7 @@ struct Document {
 enum State {
     /// The host has the document, or misses it.
     Held,
-    /// The host no longer has it, and leaves its resource to others.
+    /// The host no longer has it, and others have its resource, or have deleted that.
     GivenUp,
     /// The files have deleted the resource, so they may also create it again.
     Deleted,
@@ -117,22 +117,31 @@ impl FileChanges {
                 .revision()
                 .0
                 .saturating_sub(previous.revision.unwrap_or_default());
-            if now.contains_key(key) || previous.state == State::Deleted && age > DELETION_MEMORY {
+            let resource = view.get(key);
+            let is_gone = previous.state != State::Held && resource.is_none();
+            if now.contains_key(key) || is_gone && age > DELETION_MEMORY {
                 continue;
             }
             let mut document = *previous;
             if previous.state == State::Held {
-                let resource = view.get(key);
-                let has_newer_write = resource.is_some_and(|resource| {
-                    Some(resource.modified.revision.0) > previous.revision
-                        && hash(&resource.labels, &resource.spec) != previous.hash
-                });
+                let has_newer_write = match resource {
+                    Some(resource) => {
+                        Some(resource.modified.revision.0) > previous.revision
+                            && hash(&resource.labels, &resource.spec) != previous.hash
+                    }
+                    // A deletion is a write too, unless the files of another host have made it.
+                    None => !of_others(key).any(|other| {
+                        other.state == State::Deleted && other.revision > previous.revision
+                    }),
+                };
                 if prune && (overwrite || !has_newer_write) {
                     removed.insert(key.clone());
                     (document.state, document.revision) = (State::Deleted, None);
+                } else if resource.is_none() {
+                    (document.state, document.revision) = (State::GivenUp, None);
                 } else if of_others(key).any(|other| other.state == State::Held) {
                     document.state = State::GivenUp;
-                } else if resource.is_some() {
+                } else {
                     kept.push(key.clone());
                 }
             }

@@ -109,6 +109,16 @@ async fn files_write_only_what_has_changed_in_them() {
         ("two", "d+", "a- b- d+", ""),
         ("api", "e-", "a- b- d+ e-", ""),
         ("two", "d+ e+", "a- b- d+ e-", "e"),
+        // Nor after a deletion through the API.
+        ("delete", "e", "a- b- d+", ""),
+        ("two", "d+", "a- b- d+", ""),
+        ("two", "d+ e+", "a- b- d+", "e"),
+        ("two&overwrite=true", "d+ e+", "a- b- d+ e+", ""),
+        // What the files of all hosts have deleted returns with those of any.
+        ("one", "a- b+ e+", "a- b- d+ e+", "b"),
+        ("one", "a- b+", "a- b- d+", "b"),
+        ("two", "d+", "a- b- d+", ""),
+        ("two", "d+ e+", "a- b- d+ e+", ""),
     ] {
         let documents = files.split_whitespace().map(|word| {
             let (name, version) = word.split_at(1);
@@ -121,7 +131,13 @@ async fn files_write_only_what_has_changed_in_them() {
             "api" => String::new(),
             host => format!("?owner=files&prune=true&host={host}"),
         };
-        let response = apply_with(&fixture, &query, &body).await;
+        let response = match writer {
+            "delete" => {
+                let path = format!("/meshes/default/timeouts/{files}");
+                fixture.delete(&path).await
+            }
+            _ => apply_with(&fixture, &query, &body).await,
+        };
         assert_eq!(
             response.status,
             200,
