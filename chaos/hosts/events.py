@@ -6,6 +6,7 @@ import re
 import shutil
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import yaml
@@ -19,6 +20,7 @@ from chaos.hosts.services import ACME_DIRECTORY, ACME_HOST, CERTIFICATE_SECONDS
 EVENTS = {}
 # An old Envoy that is told to end closes its streams within the default drain time.
 DRAIN_SECONDS = 35
+LOST_CHANGES = "/var/lib/torii/run/lost-changes.txt"
 
 
 def event(function):
@@ -349,8 +351,29 @@ def lost_quorum(hosts, host):
     hosts.serves(host)
     host.shell(guide(7))
     hosts.apply(host, "api-b")
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda machine: machine.power_on(), lost))
+    hosts.apply(lost[0], "api-a")
+
+
+@event
+def split_store(hosts, host):
+    """The lost hosts return while the recovered one is off. Status then names the write that they have accepted."""
+    lost, before = hosts.live(but=host), dict(hosts.stored)
+    for machine in lost:
+        machine.power_off()
+    host.shell(guide(7))
+    host.power_off()
     for machine in lost:
         machine.power_on()
+    hosts.apply(lost[0], "api-a")
+    hosts.stored = before
+    with hosts.visible(host, LOST_CHANGES):
+        host.power_on()
+    for machine in lost:
+        listed = wait_until(lambda: machine.shell(f"cat {LOST_CHANGES}").stdout, SECONDS, 1)
+        assert len(listed.splitlines()) == 1 and "HTTPRoute api-a" in listed, listed
+        machine.shell(f"sudo rm {LOST_CHANGES}")
 
 
 @event

@@ -23,6 +23,11 @@ use torii_store::{InvalidRaftTimeouts, RaftTimeouts};
 use crate::backup::schedule::BackupSchedule;
 use crate::zone_allowlist::{UnauthenticatedZoneError, ZoneAllowlist};
 
+/// The default node directory, in the data directory.
+pub(crate) const NODE_DIR: &str = "node";
+/// The directory of the store, in the data directory.
+pub(crate) const STORE_DIR: &str = "store";
+
 /// Default port of the diagnostics server.
 pub const DIAGNOSTICS_PORT: u16 = 5680;
 /// Port of the plaintext REST API, which is disabled by default.
@@ -452,13 +457,13 @@ impl GlobalConfig {
 
     /// Returns the node directory, which holds the node's certificate and the member list.
     pub fn node_dir(&self) -> PathBuf {
-        let default = || self.data_dir.join("node");
+        let default = || self.data_dir.join(NODE_DIR);
         self.dir.clone().unwrap_or_else(default)
     }
 
     /// Returns the directory of the node's store.
     pub fn store_dir(&self) -> PathBuf {
-        self.data_dir.join("store")
+        self.data_dir.join(STORE_DIR)
     }
 
     /// Returns the bind address of the diagnostics server, given the node's address.

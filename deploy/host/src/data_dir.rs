@@ -33,6 +33,8 @@ pub(crate) const ZONE_DIR: &str = "zone";
 pub(crate) const PROXIES_DIR: &str = "proxies";
 /// Holds a backup until the host's node has restored it.
 pub(crate) const RECOVERY_DIR: &str = "recovery";
+/// Lists the changes that a former store has accepted after a recovery, until the operator deletes it.
+pub(crate) const LOST_CHANGES_FILE: &str = "lost-changes.txt";
 /// What a first start creates, besides the context file.
 const OWN_FILES: [&str; 8] = [
     HOST_FILE,

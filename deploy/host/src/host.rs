@@ -42,6 +42,7 @@ pub(crate) enum Topic {
     Listen,
     Address,
     Membership,
+    LostChanges,
     Part(Part),
     Reload(Part),
     Gateways,

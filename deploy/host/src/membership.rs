@@ -1,6 +1,7 @@
 //! Makes the host a part of an installation, and keeps it one: founding, joining, new addresses and recovery.
 
 mod join;
+mod lost_changes;
 mod node;
 
 use std::net::{IpAddr, SocketAddr};
@@ -91,6 +92,7 @@ impl<'a> Membership<'a> {
                 Topic::Membership,
                 result.err().map(|error| error.to_string()),
             );
+            self.report_lost_changes();
             self.listen();
             tokio::select! {
                 () = tokio::time::sleep(INTERVAL) => {}

@@ -55,6 +55,8 @@ pub(crate) struct Wanted {
 /// How the host's node starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeStart {
+    /// Not before the other hosts were asked, because they may have recovered the store without it.
+    Later,
     /// From its directory, or as a new cluster if the host's [`Standing`] says so.
     FromDisk,
     /// By joining the node at this address.
@@ -78,6 +80,7 @@ impl Wanted {
             return parts;
         }
         if let Some(start) = self.node
+            && start != NodeStart::Later
             && self.address == self.host.address
         {
             parts.insert(Part::Global, self.global(dir, settings, start));

@@ -25,7 +25,7 @@ use torii_runtime::process::Launcher;
 use crate::Host;
 use crate::command::{ERROR_PREFIX, NOTIFY_VARIABLE, program, variables};
 use crate::host::{PartStatus, RETRY_DELAY, Topic};
-use crate::parts::{Arguments, Part};
+use crate::parts::{Arguments, NodeStart, Part};
 use crate::plan::{self, Action, State};
 
 /// Time for a graceful stop, which includes draining a gateway.
@@ -147,7 +147,11 @@ impl<'a> Processes<'a> {
                 .get(part)
                 .is_some_and(|state| state.is_serving(arguments))
         });
-        wanted.into_keys().collect()
+        let mut pending: Vec<_> = wanted.into_keys().collect();
+        if self.host.wanted.borrow().node == Some(NodeStart::Later) {
+            pending.push(Part::Global);
+        }
+        pending
     }
 
     /// Returns when [`Self::update`] has something to do without an event.

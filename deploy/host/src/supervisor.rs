@@ -297,9 +297,14 @@ impl Supervisor {
         peers.retain(|peer| *peer != host.address);
         let has_node = NodeDir::exists(&self.dir.file(NODE_DIR))
             || matches!(host.standing, Standing::Founding | Standing::Restoring);
+        let start = if host.standing == Standing::Member && self.adopted.is_none() {
+            NodeStart::Later
+        } else {
+            NodeStart::FromDisk
+        };
         Ok(Wanted {
             address: choose_address(settings.address, host.address, &peers).0,
-            node: (has_node && host.holds_store).then_some(NodeStart::FromDisk),
+            node: (has_node && host.holds_store).then_some(start),
             proxies: gateways::saved_proxies(&self.dir),
             host,
         })

@@ -15,14 +15,15 @@ use torii_cluster::ca_state::{self, CA_KEY};
 use torii_cluster::dial::Dialer;
 use torii_cluster::node_dir::NodeDir;
 use torii_cluster::store;
+use torii_resource::audit::AuditRecord;
 use torii_resource::kinds::GlobalSecret;
 use torii_resource::{Resource, ResourceKey, Revision};
 use torii_runtime::clock;
 use torii_store::backup::{Backup, write_view};
-use torii_store::{ClusterVersion, Proposal, Restore, Store, View};
+use torii_store::{ClusterVersion, Proposal, RaftTimeouts, Restore, Store, View};
 
 use crate::cluster::cluster_id;
-use crate::config::GlobalConfig;
+use crate::config::{GlobalConfig, NODE_DIR, STORE_DIR};
 use crate::{GlobalStartError, hosts, zones};
 
 /// The unencrypted backup in a recovery directory.
@@ -148,16 +149,57 @@ pub async fn force_new_cluster(config: &GlobalConfig) -> Result<(), GlobalStartE
     if let Some(address) = config.address {
         node_dir.set_address(address);
     }
-    if !store::has_data(&config.store_dir()) {
-        return Err(RecoveryError::NoData.into());
-    }
-    let dialer = Dialer::new(&node_dir.trust_store()?, &node_dir.certificate()?)?;
-    let mut store_config = store::config(&node_dir, config.store_dir(), config.raft_timeouts);
-    store_config.force_new_cluster = true;
-    let store = Store::open(store_config, Some(dialer.transport())).await?;
+    let store = open_alone(&node_dir, config.store_dir(), config.raft_timeouts).await?;
     let result = start_epoch(&store).await;
     store.shutdown().await;
     Ok(result?)
+}
+
+/// Returns what a former member has recorded since the recovery that began `epoch`, oldest first. The recovered store
+/// lacks those changes.
+///
+/// `data_dir` must no longer be in use, because its node becomes the only member. An epoch is the Unix time of its
+/// recovery, so the result is as exact as the clocks.
+///
+/// # Errors
+/// Fails if the data cannot be read.
+pub async fn changes_since(
+    data_dir: &Path,
+    epoch: u64,
+) -> Result<Vec<AuditRecord>, GlobalStartError> {
+    let store_dir = data_dir.join(STORE_DIR);
+    if !store::has_data(&store_dir) {
+        return Ok(Vec::new());
+    }
+    let node_dir = NodeDir::read(&data_dir.join(NODE_DIR))?;
+    let store = open_alone(&node_dir, store_dir, RaftTimeouts::default()).await?;
+    let view = store.linearizable().await;
+    store.shutdown().await;
+    let view = view.map_err(RecoveryError::from)?;
+    let mut records = Vec::new();
+    if view.epoch() < epoch {
+        for record in view.audit().records() {
+            if u64::try_from(record.time.as_second()).is_ok_and(|time| time >= epoch) {
+                records.push(AuditRecord::clone(record));
+            }
+        }
+    }
+    Ok(records)
+}
+
+/// Opens a store without its other members, which commits its whole log.
+async fn open_alone(
+    node_dir: &NodeDir,
+    store_dir: PathBuf,
+    timeouts: RaftTimeouts,
+) -> Result<Store, GlobalStartError> {
+    if !store::has_data(&store_dir) {
+        return Err(RecoveryError::NoData.into());
+    }
+    let dialer = Dialer::new(&node_dir.trust_store()?, &node_dir.certificate()?)?;
+    let mut config = store::config(node_dir, store_dir, timeouts);
+    config.force_new_cluster = true;
+    Ok(Store::open(config, Some(dialer.transport())).await?)
 }
 
 /// Restores the current state. In its new epoch, zones accept it even if they have seen later writes, and

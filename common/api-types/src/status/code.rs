@@ -166,7 +166,7 @@ RequestsUnverified,
     ControlPlane {
         /// A setting or an unfinished operation of a control plane needs attention.
         ControlPlaneWarning,
-        /// `torii run` cannot use its settings, or one of its parts does not run.
+        /// `torii run` cannot use its settings, one of its parts does not run, or its former store had later changes.
         HostFailing,
         /// A global node cannot be reached.
         NodeUnreachable,

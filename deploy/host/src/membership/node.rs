@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -50,14 +51,17 @@ impl Answer {
 enum LocalNode {
     /// It has no directory.
     Absent,
+    /// It has not been started. It was last a member in this epoch, or never with 0.
+    Stopped(u64),
     Starting,
-    /// It exits. It was last a member in this epoch, or never with 0.
+    /// It exits. The epoch is that of [`Self::Stopped`].
     Failing(u64),
     Running(Answer),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
+    /// Run with the data that it has.
     Keep,
     Join,
     /// Set its data aside, and join as a new node.
@@ -66,15 +70,15 @@ enum Step {
 
 /// Decides what the node does, given the answer of the other node with the latest epoch.
 ///
-/// After a recovery, the former members may return and elect a leader among themselves. The later epoch wins. A
-/// node that an operator has removed stays out, because the epoch is then the same.
+/// After a recovery, the former members could return and elect a leader among themselves, so a node asks before it
+/// starts. The later epoch wins. A node that an operator has removed stays out, because the epoch is then the same.
 fn decide(local: LocalNode, peer: Option<Answer>) -> Step {
     let Some(peer) = peer.filter(|peer| peer.role != StoreRole::None) else {
         return Step::Keep;
     };
     let epoch = match local {
         LocalNode::Absent => return Step::Join,
-        LocalNode::Failing(epoch) => epoch,
+        LocalNode::Stopped(epoch) | LocalNode::Failing(epoch) => epoch,
         LocalNode::Running(local) if local.is_member() => local.epoch,
         LocalNode::Running(_) | LocalNode::Starting => return Step::Keep,
     };
@@ -118,11 +122,17 @@ impl Membership<'_> {
             self.follow_own_node(local).await?;
         }
         match (decide(local, latest.map(|(_, answer)| answer)), latest) {
-            (Step::StartOver, Some((peer, _))) => {
-                self.set_aside(peer).await?;
+            (Step::StartOver, Some((peer, answer))) => {
+                let earlier = self.set_aside(peer).await?;
+                self.list_lost_changes(&earlier, answer.epoch).await?;
                 self.join_store(peer).await
             }
             (Step::Join, Some((peer, _))) => self.join_store(peer).await,
+            _ if matches!(local, LocalNode::Stopped(_)) => {
+                self.listener = None;
+                host.want(|wanted| wanted.node = Some(NodeStart::FromDisk));
+                Ok(())
+            }
             (_, None) if is_rejected && matches!(local, LocalNode::Failing(_)) => {
                 Err(HostError::Other(REMOVED.to_owned()))
             }
@@ -151,7 +161,8 @@ impl Membership<'_> {
 
     async fn own_state(&self) -> LocalNode {
         let host = self.host;
-        let is_joining = matches!(host.wanted.borrow().node, Some(NodeStart::Join(_)));
+        let start = host.wanted.borrow().node;
+        let is_joining = matches!(start, Some(NodeStart::Join(_)));
         let has_failed = host
             .problems
             .borrow()
@@ -162,6 +173,9 @@ impl Membership<'_> {
             } else {
                 LocalNode::Absent
             };
+        }
+        if matches!(start, None | Some(NodeStart::Later)) {
+            return LocalNode::Stopped(host.saved().epoch);
         }
         match self.ask(host.address()).await {
             Ok(answer) => LocalNode::Running(answer),
@@ -268,8 +282,8 @@ impl Membership<'_> {
             .await;
     }
 
-    /// Keeps the data of the node, which may have writes that the recovered store lacks.
-    async fn set_aside(&self, peer: IpAddr) -> Result<(), HostError> {
+    /// Moves the data of the node, which may have writes that the recovered store lacks, and returns its new path.
+    async fn set_aside(&self, peer: IpAddr) -> Result<PathBuf, HostError> {
         let host = self.host;
         host.update(|saved| remember(&mut saved.seeds, peer))?;
         self.stop_node().await;
@@ -283,7 +297,7 @@ impl Membership<'_> {
             path.display()
         );
         (host.log)(Level::Warning, &warning);
-        Ok(())
+        Ok(path)
     }
 
     /// Makes the host's node the only member of the store.
@@ -354,6 +368,13 @@ mod tests {
                 Some(answer(9, Joining)),
                 Step::StartOver,
             ),
+            (
+                LocalNode::Stopped(5),
+                Some(answer(9, Joining)),
+                Step::StartOver,
+            ),
+            (LocalNode::Stopped(5), Some(answer(9, Voter)), Step::Keep),
+            (LocalNode::Stopped(5), None, Step::Keep),
             (LocalNode::Starting, Some(answer(9, Joining)), Step::Keep),
             // It is the survivor, and a former member has returned.
             (member, Some(answer(1, Joining)), Step::Keep),
