@@ -21,6 +21,7 @@ mod search;
 mod targets;
 
 pub use index::{ProtectionIndex, ResolvedWrite};
+pub use listener::PARENT_KINDS;
 pub use policy::{RESTRICTION_KINDS, is_restricting};
 pub use report::{Loss, LossCause};
 pub use retain::{Decision, WriteContext, decide};

@@ -9,7 +9,8 @@ use torii_resource::kinds::MeshGateway;
 use torii_resource::tags::Tags;
 use torii_resource::{Resource, ResourceKey, hostname};
 
-pub(crate) const PARENT_KINDS: [&str; 3] = ["Gateway", "ListenerSet", "MeshGateway"];
+/// The kinds that routes attach to.
+pub const PARENT_KINDS: [&str; 3] = ["Gateway", "ListenerSet", "MeshGateway"];
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct Listener {

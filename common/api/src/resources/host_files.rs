@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use torii_protection::{PARENT_KINDS, RESTRICTION_KINDS, ROUTE_KINDS};
 use torii_resource::labels::Labels;
 use torii_resource::{ParsedResource, Resource, ResourceKey};
 use torii_store::{Change, KeyPrecondition, Op, View};
@@ -33,7 +34,7 @@ enum State {
     Held,
     /// The host no longer has it, and others have its resource, or have deleted that.
     GivenUp,
-    /// The files have deleted the resource, so they may also create it again.
+    /// The files have deleted the resource, so they may create it again until somebody else writes it.
     Deleted,
 }
 
@@ -44,6 +45,16 @@ pub(crate) struct Permits {
     pub(crate) overwrite: bool,
     /// Delete the resources of missing documents.
     pub(crate) prune: bool,
+}
+
+/// A route or gateway has returned to the files without a restriction that they have deleted with or after it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{returning} is in the files again, but {policy} is not, and may have protected it. Restore that policy, or run `torii host apply-files` to go without it"
+)]
+pub(crate) struct LostPolicy {
+    returning: ResourceKey,
+    policy: ResourceKey,
 }
 
 type Documents = BTreeMap<ResourceKey, Document>;
@@ -62,12 +73,13 @@ pub(crate) struct FileChanges {
 }
 
 impl FileChanges {
-    pub(crate) fn new<'a>(
+    pub(crate) fn new(
         view: &View,
         host: &str,
-        documents: impl Iterator<Item = &'a ParsedResource>,
+        documents: &[&ParsedResource],
         Permits { overwrite, prune }: Permits,
-    ) -> Self {
+    ) -> Result<Self, LostPolicy> {
+        let keys: BTreeSet<_> = documents.iter().map(|document| &document.key).collect();
         let key = record_key(host);
         let stored = view.get(&key);
         let before = stored.map(|record| decode(record)).unwrap_or_default();
@@ -88,13 +100,30 @@ impl FileChanges {
                 Some(previous) => vec![previous],
                 None => of_others(key).collect(),
             };
-            let is_deleted =
-                view.get(key).is_none() && known.iter().any(|known| known.state == State::Deleted);
+            let deleted = |record: &&Documents| {
+                let state = record.get(key).map(|document| document.state);
+                state == Some(State::Deleted) && view.get(key).is_none()
+            };
+            let deleter = match previous {
+                Some(_) => Some(&before).filter(deleted),
+                None => others.iter().find(deleted).filter(|_| !is_late),
+            };
+            let mut may_return = false;
+            if let Some(record) = deleter {
+                let deletion = record[key].revision;
+                may_return = !is_written_after(view, key, deletion);
+                if !overwrite && let Some(policy) = missing_policy(view, record, key, &keys) {
+                    return Err(LostPolicy {
+                        returning: key.clone(),
+                        policy: policy.clone(),
+                    });
+                }
+            }
             let revision = match known.iter().find(|known| known.hash == hash) {
-                _ if overwrite || is_deleted => None,
+                _ if overwrite || may_return => None,
                 Some(same) => same.revision,
-                // The files of a new host may be an old copy of another host's.
-                None if is_late => Some(0),
+                // It may be an old copy of another host's.
+                None if is_late || previous.is_none() && !known.is_empty() => Some(0),
                 None => None,
             };
             if revision.is_none() {
@@ -124,16 +153,11 @@ impl FileChanges {
             }
             let mut document = *previous;
             if previous.state == State::Held {
-                let has_newer_write = match resource {
-                    Some(resource) => {
-                        Some(resource.modified.revision.0) > previous.revision
-                            && hash(&resource.labels, &resource.spec) != previous.hash
-                    }
-                    // A deletion is a write too, unless the files of another host have made it.
-                    None => !of_others(key).any(|other| {
-                        other.state == State::Deleted && other.revision > previous.revision
-                    }),
-                };
+                // A deletion is a write too.
+                let has_newer_write = resource.is_none_or(|resource| {
+                    Some(resource.modified.revision.0) > previous.revision
+                        && hash(&resource.labels, &resource.spec) != previous.hash
+                });
                 if prune && (overwrite || !has_newer_write) {
                     removed.insert(key.clone());
                     (document.state, document.revision) = (State::Deleted, None);
@@ -147,13 +171,49 @@ impl FileChanges {
             }
             now.insert(key.clone(), document);
         }
-        Self {
+        Ok(Self {
             changed,
             removed,
             kept,
             record: (stored.is_none() || now != before).then(|| save(key, &now)),
+        })
+    }
+}
+
+/// Returns whether the audit log has a change of a resource after a revision. A restore has undone earlier ones.
+fn is_written_after(view: &View, key: &ResourceKey, revision: Option<u64>) -> bool {
+    for record in view.audit().records().rev() {
+        if Some(record.revision.0) <= revision || record.changes.is_empty() {
+            break;
+        }
+        if record.affects(|changed| changed == key) {
+            return true;
         }
     }
+    false
+}
+
+/// Returns a restriction that may have protected a deleted route or gateway, and that is not among `keys` or stored.
+///
+/// Files cannot delete a restriction before what it protects, so only those of the same or a later revision count.
+fn missing_policy<'a>(
+    view: &View,
+    record: &'a Documents,
+    deleted: &ResourceKey,
+    keys: &BTreeSet<&ResourceKey>,
+) -> Option<&'a ResourceKey> {
+    let kind = deleted.kind.as_str();
+    if !ROUTE_KINDS.contains(&kind) && !PARENT_KINDS.contains(&kind) {
+        return None;
+    }
+    let (policy, _) = record.iter().find(|(key, document)| {
+        RESTRICTION_KINDS.contains(&key.kind.as_str())
+            && document.state == State::Deleted
+            && document.revision >= record[deleted].revision
+            && !keys.contains(key)
+            && view.get(key).is_none()
+    })?;
+    Some(policy)
 }
 
 /// Returns the change with which a removed host gives up its documents, if it has sent any. Their hashes stay, so that

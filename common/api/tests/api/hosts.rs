@@ -114,11 +114,19 @@ async fn files_write_only_what_has_changed_in_them() {
         ("two", "d+", "a- b- d+", ""),
         ("two", "d+ e+", "a- b- d+", "e"),
         ("two&overwrite=true", "d+ e+", "a- b- d+ e+", ""),
-        // What the files of all hosts have deleted returns with those of any.
+        // Nor after one by the files of another host.
         ("one", "a- b+ e+", "a- b- d+ e+", "b"),
         ("one", "a- b+", "a- b- d+", "b"),
         ("two", "d+", "a- b- d+", ""),
-        ("two", "d+ e+", "a- b- d+ e+", ""),
+        ("two", "d+ e+", "a- b- d+", "e"),
+        ("three", "e+", "a- b- d+", "e"),
+        // Nor after one that followed their own.
+        ("api", "e-", "a- b- d+ e-", ""),
+        ("delete", "e", "a- b- d+", ""),
+        ("one", "a- b+ e+", "a- b- d+", "b e"),
+        // A host's first version of another's document may be an old one.
+        ("one", "a- b+ f-", "a- b- d+ f-", "b"),
+        ("two", "d+ f+", "a- b- d+ f-", "f"),
     ] {
         let documents = files.split_whitespace().map(|word| {
             let (name, version) = word.split_at(1);
@@ -169,5 +177,39 @@ async fn files_write_only_what_has_changed_in_them() {
             (stored, differing),
             "{writer} {files}"
         );
+    }
+}
+
+#[tokio::test]
+async fn route_does_not_return_to_files_without_its_policy() {
+    let fixture = Fixture::global().await;
+    apply_with(&fixture, "", "{type: Mesh, name: default}").await;
+    let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(80)});
+    let gateway = object("Gateway", "edge", "", &spec);
+    let spec = json!({"parentRefs": [{"name": "edge"}], "rules": [{"backendRefs": [{"name": "shop", "port": 80}]}]});
+    let route = object("HTTPRoute", "shop", "", &spec);
+    let policy = json!({
+        "apiVersion": "torii.io/v1alpha1", "kind": "AuthorizationPolicy", "metadata": {"name": "office"},
+        "spec": {"targetRefs": [{"kind": "HTTPRoute", "name": "shop"}], "sourceIPs": {"allow": ["192.0.2.1"]}},
+    });
+    let (gateway, route, policy) = (&*gateway, &*route, &*policy.to_string());
+    for (flags, documents, status) in [
+        ("", vec![gateway, route, policy], 200),
+        ("", vec![gateway], 200),
+        ("", vec![gateway, route], 409),
+        ("", vec![gateway, route, policy], 200),
+        // One file after the other.
+        ("", vec![gateway, policy], 200),
+        ("", vec![gateway], 200),
+        ("", vec![gateway, route], 409),
+        ("&overwrite=true", vec![gateway, route], 200),
+        ("", vec![gateway], 200),
+        ("", vec![gateway, route], 200),
+    ] {
+        let query = format!("?owner=files&prune=true&host=one{flags}");
+        let response = apply_with(&fixture, &query, &documents.join("\n---\n")).await;
+        let text = response.text();
+        assert_eq!(response.status, status, "{documents:?}: {text}");
+        assert!(status == 200 || text.contains("AuthorizationPolicy office"));
     }
 }

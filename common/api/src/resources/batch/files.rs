@@ -39,7 +39,9 @@ impl ParsedBatch {
         // No document at all may be a failed checkout. For a zone it is usual, and only the client can tell.
         let is_suspect = self.document_count == 0 && *request.api.mode == Mode::Global;
         let prune = owner.prune && (overwrite || !is_suspect);
-        let mut files = FileChanges::new(&view, host, documents, Permits { overwrite, prune });
+        let documents = Vec::from_iter(documents);
+        let mut files = FileChanges::new(&view, host, &documents, Permits { overwrite, prune })
+            .map_err(|error| Problem::conflict(error.to_string()))?;
         self.unchanged.left = std::mem::take(&mut files.kept);
         let indexes = std::mem::take(&mut self.indexes);
         for (intent, index) in std::mem::take(&mut self.intents).into_iter().zip(indexes) {
