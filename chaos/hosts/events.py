@@ -14,7 +14,7 @@ from cryptography import x509
 
 from chaos.harness.clients import open_socket
 from chaos.harness.wait import wait_until
-from chaos.hosts.installation import ADMIN_POLICY, ADMIN_ROUTE, FILES, SECONDS, document, get, guide, marker
+from chaos.hosts.installation import ADMIN_POLICY, ADMIN_ROUTE, FILES, SECONDS, document, get, guide, marker, served_version
 from chaos.hosts.services import ACME_DIRECTORY, ACME_HOST, CERTIFICATE_SECONDS
 
 EVENTS = {}
@@ -368,8 +368,12 @@ def split_store(hosts, host):
         machine.power_on()
     hosts.apply(lost[0], "api-a")
     hosts.stored = before
-    with hosts.visible(host, LOST_CHANGES):
-        host.power_on()
+    wait_until(lambda: served_version(lost[1], "api-a") != before["api-a"], SECONDS, 0.2)
+    # A full disk only delays the list.
+    with lost[0].full_disk():
+        with hosts.visible(host, LOST_CHANGES):
+            host.power_on()
+        wait_until(lambda: "No space left" in lost[0].shell("systemctl status torii").stdout, SECONDS, 1)
     for machine in lost:
         listed = wait_until(lambda: machine.shell(f"cat {LOST_CHANGES}").stdout, SECONDS, 1)
         assert len(listed.splitlines()) == 1 and "HTTPRoute api-a" in listed, listed

@@ -33,6 +33,8 @@ pub(crate) const ZONE_DIR: &str = "zone";
 pub(crate) const PROXIES_DIR: &str = "proxies";
 /// Holds a backup until the host's node has restored it.
 pub(crate) const RECOVERY_DIR: &str = "recovery";
+/// Has the data of a node that is no longer a member, until its changes are listed.
+pub(crate) const FORMER_DIR: &str = "global-former";
 /// Lists the changes that a former store has accepted after a recovery, until the operator deletes it.
 pub(crate) const LOST_CHANGES_FILE: &str = "lost-changes.txt";
 /// What a first start creates, besides the context file.
@@ -131,9 +133,17 @@ impl DataDir {
         if fs::read(&path).is_ok_and(|existing| existing == content) {
             return Ok(());
         }
-        create(path.parent().unwrap_or(&self.0))
-            .and_then(|()| write_private(&path, content))
-            .map_err(|source| HostError::Write { path, source })
+        let parent = path.parent().unwrap_or(&self.0);
+        create(parent).map_err(|source| HostError::Write {
+            path: parent.to_owned(),
+            source,
+        })?;
+        // This error has the path already.
+        write_private(&path, content).map_err(|error| {
+            HostError::Other(format!(
+                "{error}. Check that the disk has space and is writable"
+            ))
+        })
     }
 
     pub(crate) fn read(&self, name: &str) -> Result<String, HostError> {

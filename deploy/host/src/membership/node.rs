@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -10,15 +9,14 @@ use torii_api_types::hosts::{HostList, StoreRole};
 use torii_api_types::members::JoinTokenRequest;
 use torii_client::ClientError;
 use torii_cluster::node_dir::NodeDir;
-use torii_runtime::clock;
 
 use super::{Membership, PROBE_TIMEOUT, remember};
 use crate::data_dir::{
-    CA_FILE, GLOBAL_DIR, NODE_DIR, NODE_TOKEN_FILE, RECOVERY_DIR, Standing, TOKEN_FILE,
+    CA_FILE, FORMER_DIR, GLOBAL_DIR, NODE_DIR, NODE_TOKEN_FILE, RECOVERY_DIR, Standing, TOKEN_FILE,
 };
 use crate::host::{Topic, is_accepted, needs_token};
 use crate::parts::{NodeStart, Part};
-use crate::{HostError, Level, command};
+use crate::{HostError, command};
 
 const REMOVED: &str = "this host was removed or replaced. Stop it, or add it again with `torii host invite` and `torii host join`";
 
@@ -122,12 +120,13 @@ impl Membership<'_> {
             self.follow_own_node(local).await?;
         }
         match (decide(local, latest.map(|(_, answer)| answer)), latest) {
-            (Step::StartOver, Some((peer, answer))) => {
-                let earlier = self.set_aside(peer).await?;
-                self.list_lost_changes(&earlier, answer.epoch).await?;
+            (step @ (Step::StartOver | Step::Join), Some((peer, answer))) => {
+                if step == Step::StartOver {
+                    self.set_aside(peer).await?;
+                }
+                self.list_lost_changes(answer.epoch).await?;
                 self.join_store(peer).await
             }
-            (Step::Join, Some((peer, _))) => self.join_store(peer).await,
             _ if matches!(local, LocalNode::Stopped(_)) => {
                 self.listener = None;
                 host.want(|wanted| wanted.node = Some(NodeStart::FromDisk));
@@ -282,22 +281,14 @@ impl Membership<'_> {
             .await;
     }
 
-    /// Moves the data of the node, which may have writes that the recovered store lacks, and returns its new path.
-    async fn set_aside(&self, peer: IpAddr) -> Result<PathBuf, HostError> {
+    /// Moves the data of the node, which may have writes that the recovered store lacks.
+    async fn set_aside(&self, peer: IpAddr) -> Result<(), HostError> {
         let host = self.host;
         host.update(|saved| remember(&mut saved.seeds, peer))?;
         self.stop_node().await;
-        let time = clock::now().strftime("%Y%m%dT%H%M%SZ");
-        let path = host.dir.file(&format!("{GLOBAL_DIR}-before-{time}"));
-        if let Err(source) = fs::rename(host.dir.file(GLOBAL_DIR), &path) {
-            return Err(HostError::Write { path, source });
-        }
-        let warning = format!(
-            "the store at {peer} does not have this host's node as a member, so it joins again. Its earlier data is in {}",
-            path.display()
-        );
-        (host.log)(Level::Warning, &warning);
-        Ok(path)
+        let path = host.dir.file(FORMER_DIR);
+        fs::rename(host.dir.file(GLOBAL_DIR), &path)
+            .map_err(|source| HostError::Write { path, source })
     }
 
     /// Makes the host's node the only member of the store.
