@@ -293,7 +293,7 @@ impl Recover {
         let backup = backup.transpose()?;
         let loss = match &backup {
             Some(backup) => format!(
-                "changes since the {} are lost",
+                "changes since the backup are lost ({})",
                 describe(&backup.header).trim_end()
             ),
             None => "changes that only the other hosts have are lost".to_owned(),
@@ -316,7 +316,7 @@ impl Recover {
             .request::<()>(Request::Membership(request), "recovering", terminal)
             .await?;
         print(&format!(
-            "recovered: {loss}\nIf lost hosts return, start them one at a time: together they can accept writes, which are lost when they rejoin.\nAdd hosts with `torii host invite`, and give up lost ones with `torii host remove`"
+            "recovered: {loss}\nKeep this host running while lost hosts return: without it they can accept writes, which are lost when they rejoin.\nAdd hosts with `torii host invite`, and give up lost ones with `torii host remove`"
         ))
     }
 }
