@@ -31,14 +31,23 @@
 {{- fail (printf "controlPlane.replicas is %d, but must be at least 1" $replicas) }}
 {{- end }}
 {{- $installedWorkload := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | default (lookup "apps/v1" "Deployment" .Release.Namespace $name) | default dict }}
+{{- $installedMode := "" }}
+{{- $installedZone := "" }}
 {{- range dig "spec" "template" "spec" "containers" list $installedWorkload }}
+{{- if has .name (list "global" "zone") }}
+{{- $installedMode = ternary .name "standalone" (empty $installedMode) }}
+{{- end }}
 {{- range .env }}
-{{- if and (eq .name "TORII_ZONE_NAME") (eq $mode "global") }}
-{{- fail (printf "mode is global, but this release runs the zone %s, whose gateways would lose it. Install the global control plane as another release" .value) }}
-{{- else if and (eq .name "TORII_ZONE_NAME") (ne .value (toString $controlPlane.zone)) }}
-{{- fail (printf "controlPlane.zone is %v, but this release runs the zone %s, which cannot be renamed. Set controlPlane.zone=%s" $controlPlane.zone .value .value) }}
+{{- if eq .name "TORII_ZONE_NAME" }}
+{{- $installedZone = .value }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- if and $installedMode (ne $mode $installedMode) (not (and (eq $installedMode "standalone") (eq $mode "zone"))) }}
+{{- fail (printf "mode is %s, but this release runs in %s mode, and what depends on it would lose it. Pass its values again, as with --reuse-values, or install the other mode as another release" $mode $installedMode) }}
+{{- end }}
+{{- if and $installedZone (ne $installedZone (toString $controlPlane.zone)) }}
+{{- fail (printf "controlPlane.zone is %v, but this release runs the zone %s, which cannot be renamed. Set controlPlane.zone=%s, or if that zone has never worked, uninstall the release and install it again" $controlPlane.zone $installedZone $installedZone) }}
 {{- end }}
 {{- if and (not $isStandalone) (gt $replicas 1) (not $controlPlane.affinity) (not $controlPlane.allowSharedNodes) }}
 {{- $nodes := int (include "torii.usableNodes" .) }}
