@@ -1,4 +1,7 @@
-"""The default installation becomes a zone of a global control plane in another cluster, and no request fails."""
+"""The default installation becomes a zone of a global control plane in another cluster, and no request fails.
+
+A rollback leaves no volume, from which another join would serve outdated policies.
+"""
 
 import pytest
 
@@ -27,3 +30,8 @@ def test_join_global(cluster, clusters):
     events = cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/events?fieldSelector=reason%3DFailedScheduling")["items"]
     assert not [event["message"] for event in events if "anti-affinity" in event["message"]], "a member waited for the previous pod"
     global_cluster.wait_until("the global control plane sees the gateway", lambda: "edge-torii" in torii(global_cluster, "get dataplanes"))
+    cluster.helm("rollback", "torii", "--namespace", SYSTEM_NAMESPACE)
+    claims = f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/persistentvolumeclaims"
+    cluster.wait_until("the zone's volumes are gone", lambda: not cluster.api.get(claims)["items"])
+    wait_for_control_plane(cluster)
+    assert http_get(address, "/new", port=80) == "second"

@@ -140,6 +140,10 @@ spec:
   serviceName: {{ $name }}
   # Nodes need each other to become ready. Rolling updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  {{- if eq $mode "zone" }}
+  # A node with a volume serves at once, so one that outlasted a rollback would give the proxies old policies.
+  persistentVolumeClaimRetentionPolicy: { whenDeleted: Delete, whenScaled: Retain }
+  {{- end }}
   {{- end }}
   selector:
     matchLabels: {{- include "torii.selectorLabels" . | nindent 6 }}
