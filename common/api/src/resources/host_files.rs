@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use torii_protection::{PARENT_KINDS, RESTRICTION_KINDS, ROUTE_KINDS};
 use torii_resource::labels::Labels;
-use torii_resource::{ParsedResource, Resource, ResourceKey};
+use torii_resource::{ParsedResource, Resource, ResourceKey, Stamp, edge};
 use torii_store::{Change, KeyPrecondition, Op, View};
 
 /// Kind of the records. It is not in the registry.
@@ -20,12 +20,15 @@ const RECORD_KIND: &str = "HostFiles";
 const DELETION_MEMORY: u64 = 1_000_000;
 
 /// What the store remembers of one document of a host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Document {
     hash: u64,
     /// The revision that wrote it, or 0 if none is known. `None` stands for that of the record itself.
     revision: Option<u64>,
     state: State,
+    /// What it has protected, if it is a restriction that the files have deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    targets: Vec<ResourceKey>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +53,7 @@ pub(crate) struct Permits {
 /// A route or gateway has returned to the files without a restriction that they have deleted with or after it.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{returning} is in the files again, but {policy} is not, and may have protected it. Restore that policy, or run `torii host apply-files` to go without it"
+    "{returning} is in the files again, but {policy}, which protected it, was deleted. Restore that policy, or run `torii host apply-files` to write the files as they are"
 )]
 pub(crate) struct LostPolicy {
     returning: ResourceKey,
@@ -79,7 +82,6 @@ impl FileChanges {
         documents: &[&ParsedResource],
         Permits { overwrite, prune }: Permits,
     ) -> Result<Self, LostPolicy> {
-        let keys: BTreeSet<_> = documents.iter().map(|document| &document.key).collect();
         let key = record_key(host);
         let stored = view.get(&key);
         let before = stored.map(|record| decode(record)).unwrap_or_default();
@@ -100,25 +102,11 @@ impl FileChanges {
                 Some(previous) => vec![previous],
                 None => of_others(key).collect(),
             };
-            let deleted = |record: &&Documents| {
-                let state = record.get(key).map(|document| document.state);
-                state == Some(State::Deleted) && view.get(key).is_none()
-            };
-            let deleter = match previous {
-                Some(_) => Some(&before).filter(deleted),
-                None => others.iter().find(deleted).filter(|_| !is_late),
-            };
-            let mut may_return = false;
-            if let Some(record) = deleter {
-                let deletion = record[key].revision;
-                may_return = !is_written_after(view, key, deletion);
-                if !overwrite && let Some(policy) = missing_policy(view, record, key, &keys) {
-                    return Err(LostPolicy {
-                        returning: key.clone(),
-                        policy: policy.clone(),
-                    });
-                }
-            }
+            let may_return = !is_late
+                && view.get(key).is_none()
+                && known.iter().any(|known| {
+                    known.state == State::Deleted && !is_written_after(view, key, known.revision)
+                });
             let revision = match known.iter().find(|known| known.hash == hash) {
                 _ if overwrite || may_return => None,
                 Some(same) => same.revision,
@@ -135,6 +123,7 @@ impl FileChanges {
                     hash,
                     revision,
                     state: State::Held,
+                    targets: Vec::new(),
                 },
             );
         }
@@ -151,7 +140,7 @@ impl FileChanges {
             if now.contains_key(key) || is_gone && age > DELETION_MEMORY {
                 continue;
             }
-            let mut document = *previous;
+            let mut document = previous.clone();
             if previous.state == State::Held {
                 // A deletion is a write too.
                 let has_newer_write = resource.is_none_or(|resource| {
@@ -161,6 +150,7 @@ impl FileChanges {
                 if prune && (overwrite || !has_newer_write) {
                     removed.insert(key.clone());
                     (document.state, document.revision) = (State::Deleted, None);
+                    document.targets = resource.map(|stored| targets(stored)).unwrap_or_default();
                 } else if resource.is_none() {
                     (document.state, document.revision) = (State::GivenUp, None);
                 } else if of_others(key).any(|other| other.state == State::Held) {
@@ -171,12 +161,68 @@ impl FileChanges {
             }
             now.insert(key.clone(), document);
         }
-        Ok(Self {
+        let changes = Self {
             changed,
             removed,
             kept,
             record: (stored.is_none() || now != before).then(|| save(key, &now)),
-        })
+        };
+        if !overwrite {
+            // The record before has the deletions of routes that return, and the new one those of this request.
+            let mut deletions = Vec::new();
+            for record in others.iter().chain([&before, &now]) {
+                let all = record.iter();
+                deletions.extend(all.filter(|(_, document)| document.state == State::Deleted));
+            }
+            changes.check_protection(view, documents, &deletions)?;
+        }
+        Ok(changes)
+    }
+
+    /// Fails if a route or gateway is created without a restriction that any host's files have deleted with or after it.
+    ///
+    /// Admission cannot see this, because no request was served in between.
+    fn check_protection(
+        &self,
+        view: &View,
+        documents: &[&ParsedResource],
+        deletions: &[(&ResourceKey, &Document)],
+    ) -> Result<(), LostPolicy> {
+        for created in &self.changed {
+            let kind = created.kind.as_str();
+            let is_target = ROUTE_KINDS.contains(&kind) || PARENT_KINDS.contains(&kind);
+            if !is_target || view.get(created).is_some() {
+                continue;
+            }
+            let of_route = deletions.iter().filter(|(key, _)| *key == created);
+            let deleted_at = of_route.filter_map(|(_, route)| route.revision).max();
+            let mut former = BTreeSet::new();
+            for (key, policy) in deletions {
+                let is_later = policy.revision.is_none() || policy.revision >= deleted_at;
+                if is_later && policy.targets.contains(created) {
+                    former.insert(*key);
+                }
+            }
+            for &policy in &former {
+                let is_kept = view.get(policy).is_some() && !self.removed.contains(policy);
+                let is_written = documents.iter().any(|document| {
+                    let key = &document.key;
+                    let is_renamed = || {
+                        key.kind == policy.kind
+                            && !former.contains(key)
+                            && targets(&to_resource(document)).contains(created)
+                    };
+                    self.changed.contains(key) && (key == policy || is_renamed())
+                });
+                if !is_kept && !is_written {
+                    return Err(LostPolicy {
+                        returning: created.clone(),
+                        policy: policy.clone(),
+                    });
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -193,27 +239,23 @@ fn is_written_after(view: &View, key: &ResourceKey, revision: Option<u64>) -> bo
     false
 }
 
-/// Returns a restriction that may have protected a deleted route or gateway, and that is not among `keys` or stored.
-///
-/// Files cannot delete a restriction before what it protects, so only those of the same or a later revision count.
-fn missing_policy<'a>(
-    view: &View,
-    record: &'a Documents,
-    deleted: &ResourceKey,
-    keys: &BTreeSet<&ResourceKey>,
-) -> Option<&'a ResourceKey> {
-    let kind = deleted.kind.as_str();
-    if !ROUTE_KINDS.contains(&kind) && !PARENT_KINDS.contains(&kind) {
-        return None;
+/// Returns what a restriction protects, and nothing for another resource.
+fn targets(resource: &Resource) -> Vec<ResourceKey> {
+    if !RESTRICTION_KINDS.contains(&resource.key.kind.as_str()) {
+        return Vec::new();
     }
-    let (policy, _) = record.iter().find(|(key, document)| {
-        RESTRICTION_KINDS.contains(&key.kind.as_str())
-            && document.state == State::Deleted
-            && document.revision >= record[deleted].revision
-            && !keys.contains(key)
-            && view.get(key).is_none()
-    })?;
-    Some(policy)
+    let all = edge::targets(resource).into_iter();
+    all.map(|target| target.key).collect()
+}
+
+fn to_resource(document: &ParsedResource) -> Resource {
+    Resource {
+        key: document.key.clone(),
+        labels: document.labels.clone(),
+        spec: document.spec.clone(),
+        created: Stamp::default(),
+        modified: Stamp::default(),
+    }
 }
 
 /// Returns the change with which a removed host gives up its documents, if it has sent any. Their hashes stay, so that

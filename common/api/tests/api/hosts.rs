@@ -187,29 +187,50 @@ async fn route_does_not_return_to_files_without_its_policy() {
     let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(80)});
     let gateway = object("Gateway", "edge", "", &spec);
     let spec = json!({"parentRefs": [{"name": "edge"}], "rules": [{"backendRefs": [{"name": "shop", "port": 80}]}]});
-    let route = object("HTTPRoute", "shop", "", &spec);
-    let policy = json!({
-        "apiVersion": "torii.io/v1alpha1", "kind": "AuthorizationPolicy", "metadata": {"name": "office"},
-        "spec": {"targetRefs": [{"kind": "HTTPRoute", "name": "shop"}], "sourceIPs": {"allow": ["192.0.2.1"]}},
-    });
-    let (gateway, route, policy) = (&*gateway, &*route, &*policy.to_string());
-    for (flags, documents, status) in [
-        ("", vec![gateway, route, policy], 200),
-        ("", vec![gateway], 200),
-        ("", vec![gateway, route], 409),
-        ("", vec![gateway, route, policy], 200),
+    let policy = |name| {
+        let spec = json!({"targetRefs": [{"kind": "HTTPRoute", "name": "shop"}], "sourceIPs": {"allow": ["192.0.2.1"]}});
+        json!({"apiVersion": "torii.io/v1alpha1", "kind": "AuthorizationPolicy", "metadata": {"name": name}, "spec": spec}).to_string()
+    };
+    for (host, files, status) in [
+        ("one", "shop office", 200),
+        ("one", "", 200),
+        ("one", "shop", 409),
+        ("one", "shop office", 200),
         // One file after the other.
-        ("", vec![gateway, policy], 200),
-        ("", vec![gateway], 200),
-        ("", vec![gateway, route], 409),
-        ("&overwrite=true", vec![gateway, route], 200),
-        ("", vec![gateway], 200),
-        ("", vec![gateway, route], 200),
+        ("one", "office", 200),
+        ("one", "shop", 409),
+        ("one", "", 200),
+        ("one", "shop", 409),
+        ("one&overwrite=true", "shop", 200),
+        ("one", "", 200),
+        ("one", "shop", 200),
+        // Another route is not held up, and the policy may have a new name.
+        ("one", "shop office cart", 200),
+        ("one", "", 200),
+        ("one", "cart", 200),
+        ("one", "shop renamed", 200),
+        ("one", "shop office", 200),
+        // Another host has deleted the policy.
+        ("two", "shop office", 200),
+        ("one", "office", 200),
+        ("two", "", 200),
+        ("one", "shop office", 409),
+        ("one", "", 200),
+        ("one", "shop", 409),
+        ("two", "edited", 409),
     ] {
-        let query = format!("?owner=files&prune=true&host=one{flags}");
+        let mut documents = vec![gateway.clone()];
+        for file in files.split_whitespace() {
+            documents.push(match file {
+                "shop" | "cart" => object("HTTPRoute", file, "", &spec),
+                "edited" => object("HTTPRoute", "shop", "", &spec).replace(":80", ":81"),
+                _ => policy(file),
+            });
+        }
+        let query = format!("?owner=files&prune=true&host={host}");
         let response = apply_with(&fixture, &query, &documents.join("\n---\n")).await;
         let text = response.text();
-        assert_eq!(response.status, status, "{documents:?}: {text}");
+        assert_eq!(response.status, status, "{host} {files}: {text}");
         assert!(status == 200 || text.contains("AuthorizationPolicy office"));
     }
 }
