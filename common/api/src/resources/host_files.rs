@@ -53,7 +53,7 @@ pub(crate) struct Permits {
 /// A route or gateway has returned to the files without a restriction that they have deleted with or after it.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{returning} is in the files again, but {policy}, which protected it, was deleted. Restore that policy, or run `torii host apply-files` to write the files as they are"
+    "{returning} is in the files again, but {policy}, which protected it, was deleted. Restore that policy's file if it is missing. Otherwise run `torii host apply-files` to write the files as they are"
 )]
 pub(crate) struct LostPolicy {
     returning: ResourceKey,
@@ -203,23 +203,30 @@ impl FileChanges {
                     former.insert(*key);
                 }
             }
-            for &policy in &former {
+            let mut new_kinds = Vec::new();
+            for document in documents {
+                let key = &document.key;
+                if !former.is_empty()
+                    && self.changed.contains(key)
+                    && !former.contains(key)
+                    && targets(&to_resource(document)).contains(created)
+                {
+                    new_kinds.push(&key.kind);
+                }
+            }
+            for policy in former {
                 let is_kept = view.get(policy).is_some() && !self.removed.contains(policy);
-                let is_written = documents.iter().any(|document| {
-                    let key = &document.key;
-                    let is_renamed = || {
-                        key.kind == policy.kind
-                            && !former.contains(key)
-                            && targets(&to_resource(document)).contains(created)
-                    };
-                    self.changed.contains(key) && (key == policy || is_renamed())
-                });
-                if !is_kept && !is_written {
+                if is_kept || self.changed.contains(policy) {
+                    continue;
+                }
+                // It may have been renamed, but a new policy stands for only one.
+                let Some(index) = new_kinds.iter().position(|kind| **kind == policy.kind) else {
                     return Err(LostPolicy {
                         returning: created.clone(),
                         policy: policy.clone(),
                     });
-                }
+                };
+                new_kinds.swap_remove(index);
             }
         }
         Ok(())
