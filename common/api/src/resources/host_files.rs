@@ -81,7 +81,7 @@ impl FileChanges {
         host: &str,
         documents: &[&ParsedResource],
         Permits { overwrite, prune }: Permits,
-    ) -> Result<Self, LostPolicy> {
+    ) -> Result<Self, Box<LostPolicy>> {
         let key = record_key(host);
         let stored = view.get(&key);
         let before = stored.map(|record| decode(record)).unwrap_or_default();
@@ -187,7 +187,7 @@ impl FileChanges {
         view: &View,
         documents: &[&ParsedResource],
         deletions: &[(&ResourceKey, &Document)],
-    ) -> Result<(), LostPolicy> {
+    ) -> Result<(), Box<LostPolicy>> {
         for created in &self.changed {
             let kind = created.kind.as_str();
             let is_target = ROUTE_KINDS.contains(&kind) || PARENT_KINDS.contains(&kind);
@@ -221,10 +221,10 @@ impl FileChanges {
                 }
                 // It may have been renamed, but a new policy stands for only one.
                 let Some(index) = new_kinds.iter().position(|kind| **kind == policy.kind) else {
-                    return Err(LostPolicy {
+                    return Err(Box::new(LostPolicy {
                         returning: created.clone(),
                         policy: policy.clone(),
-                    });
+                    }));
                 };
                 new_kinds.swap_remove(index);
             }
