@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use torii_protection::{PARENT_KINDS, RESTRICTION_KINDS, ROUTE_KINDS};
+use torii_resource::edge::EdgeTarget;
 use torii_resource::labels::Labels;
 use torii_resource::{ParsedResource, Resource, ResourceKey, Stamp, edge};
 use torii_store::{Change, KeyPrecondition, Op, View};
@@ -50,14 +51,26 @@ pub(crate) struct Permits {
     pub(crate) prune: bool,
 }
 
-/// A route or gateway has returned to the files without a restriction that they have deleted with or after it.
+/// A route or gateway would be written without a restriction that the files give it, or gave it.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "{returning} is in the files again, but {policy}, which protected it, was deleted. Restore that policy's file if it is missing. Otherwise run `torii host apply-files` to write the files as they are"
-)]
-pub(crate) struct LostPolicy {
-    returning: ResourceKey,
-    policy: ResourceKey,
+pub(crate) enum LostPolicy {
+    /// Files have deleted the restriction with or after it.
+    #[error(
+        "{returning} is in the files again, but {policy}, which protected it, was deleted. Restore that policy's file if it is missing. Otherwise run `torii host apply-files` to write the files as they are"
+    )]
+    Deleted {
+        returning: ResourceKey,
+        policy: ResourceKey,
+    },
+    /// The restriction is unchanged in the files, and so is not written.
+    #[error(
+        "{changed} is not written, because {policy} protects {target} in the files, but not in the store, which has a newer write. Make the same change in the policy's file, or run `torii host apply-files` to overwrite it"
+    )]
+    NotStored {
+        changed: ResourceKey,
+        policy: ResourceKey,
+        target: ResourceKey,
+    },
 }
 
 type Documents = BTreeMap<ResourceKey, Document>;
@@ -175,6 +188,7 @@ impl FileChanges {
                 deletions.extend(all.filter(|(_, document)| document.state == State::Deleted));
             }
             changes.check_protection(view, documents, &deletions)?;
+            changes.check_unchanged_policies(view, documents)?;
         }
         Ok(changes)
     }
@@ -189,9 +203,7 @@ impl FileChanges {
         deletions: &[(&ResourceKey, &Document)],
     ) -> Result<(), Box<LostPolicy>> {
         for created in &self.changed {
-            let kind = created.kind.as_str();
-            let is_target = ROUTE_KINDS.contains(&kind) || PARENT_KINDS.contains(&kind);
-            if !is_target || view.get(created).is_some() {
+            if !is_route_or_parent(created) || view.get(created).is_some() {
                 continue;
             }
             let of_route = deletions.iter().filter(|(key, _)| *key == created);
@@ -221,7 +233,7 @@ impl FileChanges {
                 }
                 // It may have been renamed, but a new policy stands for only one.
                 let Some(index) = new_kinds.iter().position(|kind| **kind == policy.kind) else {
-                    return Err(Box::new(LostPolicy {
+                    return Err(Box::new(LostPolicy::Deleted {
                         returning: created.clone(),
                         policy: policy.clone(),
                     }));
@@ -231,6 +243,61 @@ impl FileChanges {
         }
         Ok(())
     }
+
+    /// Fails if a route or gateway is written while a restriction beside it in the files has lost its target in the store.
+    ///
+    /// The changed documents alone would serve requests that the files as a whole refuse.
+    fn check_unchanged_policies(
+        &self,
+        view: &View,
+        documents: &[&ParsedResource],
+    ) -> Result<(), Box<LostPolicy>> {
+        let Some(any_changed) = self.changed.iter().find(|key| is_route_or_parent(key)) else {
+            return Ok(());
+        };
+        for document in documents {
+            let policy = &document.key;
+            if !RESTRICTION_KINDS.contains(&policy.kind.as_str()) || self.changed.contains(policy) {
+                continue;
+            }
+            let stored = view.get(policy).map(|stored| edge::targets(stored));
+            let stored = stored.unwrap_or_default();
+            for target in edge::targets(&to_resource(document)) {
+                if stored.iter().any(|stored| covers(stored, &target)) {
+                    continue;
+                }
+                let target = target.key;
+                let changed = if self.changed.contains(&target) {
+                    &target
+                } else if PARENT_KINDS.contains(&target.kind.as_str())
+                    && view.get(&target).is_some()
+                {
+                    // Any route may attach to it, directly or through a ListenerSet.
+                    any_changed
+                } else {
+                    continue;
+                };
+                return Err(Box::new(LostPolicy::NotStored {
+                    changed: changed.clone(),
+                    policy: policy.clone(),
+                    target,
+                }));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_route_or_parent(key: &ResourceKey) -> bool {
+    let kind = key.kind.as_str();
+    ROUTE_KINDS.contains(&kind) || PARENT_KINDS.contains(&kind)
+}
+
+/// Returns whether `wide` selects all that `narrow` does.
+fn covers(wide: &EdgeTarget, narrow: &EdgeTarget) -> bool {
+    let has_same_parts = wide.reference.section_name == narrow.reference.section_name
+        && wide.reference.tags == narrow.reference.tags;
+    wide.key == narrow.key && (wide.is_whole() || has_same_parts)
 }
 
 /// Returns whether the audit log has a change of a resource after a revision. A restore has undone earlier ones.

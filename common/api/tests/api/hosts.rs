@@ -242,3 +242,48 @@ async fn route_does_not_return_to_files_without_its_policy() {
         assert!(status == 200 || text.contains("AuthorizationPolicy office"));
     }
 }
+
+/// Another host has taken a target from a policy that both have in their files.
+#[tokio::test]
+async fn route_is_not_written_without_a_policy_that_its_files_give_it() {
+    let route = |name, port: u16| {
+        let rule = json!({"name": "pay", "backendRefs": [{"name": name, "port": port}]});
+        let spec = json!({"parentRefs": [{"name": "edge"}], "rules": [rule]});
+        object("HTTPRoute", name, "", &spec)
+    };
+    let policy = |targets: Value| {
+        let spec = json!({"targetRefs": targets, "sourceIPs": {"allow": ["192.0.2.1"]}});
+        json!({"apiVersion": "torii.io/v1alpha1", "kind": "AuthorizationPolicy", "metadata": {"name": "office"}, "spec": spec}).to_string()
+    };
+    let cart = json!({"kind": "HTTPRoute", "name": "cart"});
+    for (target, status_of_cart) in [
+        (json!({"kind": "HTTPRoute", "name": "shop"}), 200),
+        (
+            json!({"kind": "HTTPRoute", "name": "shop", "sectionName": "pay"}),
+            200,
+        ),
+        (json!({"kind": "Gateway", "name": "edge"}), 409),
+    ] {
+        let fixture = Fixture::global().await;
+        apply_with(&fixture, "", "{type: Mesh, name: default}").await;
+        let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(80)});
+        let gateway = object("Gateway", "edge", "", &spec);
+        let (wide, narrow) = (policy(json!([cart, target])), policy(json!([cart])));
+        for (host, shop, cart, office, status) in [
+            ("one", Some(80), 80, &wide, 200),
+            ("two", Some(80), 80, &wide, 200),
+            ("one", None, 80, &narrow, 200),
+            ("two", Some(81), 80, &wide, 409),
+            ("two", Some(80), 81, &wide, status_of_cart),
+            ("two&overwrite=true", Some(81), 81, &wide, 200),
+        ] {
+            let mut documents = vec![gateway.clone(), route("cart", cart), office.clone()];
+            documents.extend(shop.map(|port| route("shop", port)));
+            let query = format!("?owner=files&prune=true&host={host}");
+            let response = apply_with(&fixture, &query, &documents.join("\n---\n")).await;
+            let text = response.text();
+            assert_eq!(response.status, status, "{target} {host} {shop:?}: {text}");
+            assert!(status == 200 || text.contains("AuthorizationPolicy office"));
+        }
+    }
+}
