@@ -1,6 +1,7 @@
 //! Entry point: parses the command line, runs the command and returns its exit code.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::error::ErrorKind;
 
@@ -12,6 +13,8 @@ use crate::output::{Terminal, error};
 /// Worker threads of the agent and of `torii run`. Each has its own stack and heap, and the default of one per core would
 /// make the agent's memory grow with the size of the node.
 const AGENT_THREADS: usize = 2;
+/// Half of mimalloc's own delay, so a busy process faults its pages in at most twice as often.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Parses the process arguments, runs the command and prints any error.
 pub fn main() -> ExitCode {
@@ -55,10 +58,21 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
         .enable_all()
         .build()
         .map_err(|error| Failure::Other(format!("failed to start the runtime: {error}")))?;
+    // Each thread has its own pages, and this one has just freed the description of all commands.
+    mimalloc::collect(true);
+    runtime.spawn(release_freed_memory());
     let exit = runtime.block_on(dispatch(command, terminal));
     // Do not wait for remaining tasks, such as a blocked read of standard input.
     runtime.shutdown_background();
     exit
+}
+
+/// Returns freed memory to the kernel. mimalloc does that only during later calls, which an idle process does not make.
+async fn release_freed_memory() {
+    loop {
+        tokio::time::sleep(RELEASE_INTERVAL).await;
+        mimalloc::collect(true);
+    }
 }
 
 async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
