@@ -49,7 +49,7 @@ pub mod reason {
     pub const TARGET_NOT_FOUND: &str = "TargetNotFound";
     /// The policy of a gateway applies instead of this one.
     pub const OVERRIDDEN: &str = "Overridden";
-    /// A listener or route of its target cannot enforce the policy, and fails closed.
+    /// A listener or route of its target does not enforce the policy. The message says what its clients get.
     pub const UNENFORCEABLE: &str = "Unenforceable";
     /// The policy is enforced, but does not apply to some listeners or routes of its target.
     pub const PARTIALLY_PROGRAMMED: &str = "PartiallyProgrammed";

@@ -64,7 +64,10 @@ impl CheckedEdgePolicy {
         let accepted = match (&self.failure, failure) {
             (Some(invalid), _) if !invalid.is_pending() && self.resolved.fails_closed() => {
                 ApiCondition {
-                    message: format!("{}; the routes of the policy answer 500", invalid.message),
+                    message: format!(
+                        "{}; the routes of the policy answer 500, or close connections if they are not HTTP",
+                        invalid.message
+                    ),
                     ..invalid.condition(ACCEPTED)
                 }
             }

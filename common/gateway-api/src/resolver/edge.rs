@@ -421,7 +421,9 @@ fn service_failure<'a>(
     let cause = uses.find_map(|each| each.backend.as_ref()?.as_ref().err())?;
     Some(ApiFailure::new(
         "Invalid",
-        format!("{cause}; the routes of the policy answer 500"),
+        format!(
+            "{cause}; the routes of the policy answer 500, or close connections if they are not HTTP"
+        ),
     ))
 }
 
