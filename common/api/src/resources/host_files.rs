@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use torii_protection::{PARENT_KINDS, RESTRICTION_KINDS, ROUTE_KINDS};
-use torii_resource::edge::EdgeTarget;
+use torii_resource::edge::{EdgeTarget, FieldRole, PolicyFields};
 use torii_resource::labels::Labels;
 use torii_resource::{ParsedResource, Resource, ResourceKey, Stamp, edge};
 use torii_store::{Change, KeyPrecondition, Op, View};
@@ -51,12 +51,22 @@ pub(crate) struct Permits {
     pub(crate) prune: bool,
 }
 
-/// A route or gateway would be written without a restriction that the files give it, or gave it.
+/// A route or gateway would be without a restriction that the files give it, or gave it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LostPolicy {
+    /// The restriction has disappeared from the files, and its target stays.
+    #[error(
+        "{policy} is no longer in the files, but still protects {target}. Nothing was stored. Restore its document. If another policy replaces it, run `torii host apply-files`. To remove the restriction, run `torii delete {} {}`",
+        policy.kind.as_str().to_lowercase(),
+        policy.name
+    )]
+    Missing {
+        policy: ResourceKey,
+        target: ResourceKey,
+    },
     /// Files have deleted the restriction with or after it.
     #[error(
-        "{returning} is in the files again, but {policy}, which protected it, was deleted. Restore that policy's file if it is missing. Otherwise run `torii host apply-files` to write the files as they are"
+        "{returning} is in the files again, but {policy}, which may have protected its requests, was deleted. Restore that policy's file if it is missing. Otherwise run `torii host apply-files` to write the files as they are"
     )]
     Deleted {
         returning: ResourceKey,
@@ -181,22 +191,56 @@ impl FileChanges {
             record: (stored.is_none() || now != before).then(|| save(key, &now)),
         };
         if !overwrite {
-            // The record before has the deletions of routes that return, and the new one those of this request.
+            changes.check_removed_policies(view, documents)?;
+            changes.check_unchanged_policies(view, documents)?;
             let mut deletions = Vec::new();
-            for record in others.iter().chain([&before, &now]) {
+            for record in others.iter().chain([&before]) {
                 let all = record.iter();
                 deletions.extend(all.filter(|(_, document)| document.state == State::Deleted));
             }
-            changes.check_protection(view, documents, &deletions)?;
-            changes.check_unchanged_policies(view, documents)?;
+            changes.check_returning_targets(view, documents, &deletions)?;
         }
         Ok(changes)
+    }
+
+    /// Fails if a restriction is deleted while one of its targets stays, unless it only gets a new name.
+    ///
+    /// Admission would allow that while the target serves nothing, as when its Gateway or its routes are missing too.
+    fn check_removed_policies(
+        &self,
+        view: &View,
+        documents: &[&ParsedResource],
+    ) -> Result<(), Box<LostPolicy>> {
+        let mut new_names = documents.to_vec();
+        new_names.retain(|new| self.changed.contains(&new.key) && view.get(&new.key).is_none());
+        let stays = |key: &&ResourceKey| {
+            self.changed.contains(key) || view.get(key).is_some() && !self.removed.contains(key)
+        };
+        for policy in self.removed.iter().filter_map(|key| view.get(key)) {
+            let protected = targets(policy);
+            let Some(target) = protected.iter().find(stays) else {
+                continue;
+            };
+            let renamed = new_names.iter().position(|new| {
+                new.key.kind == policy.key.kind
+                    && new.spec == policy.spec
+                    && targets(&to_resource(new)) == protected
+            });
+            let Some(index) = renamed else {
+                return Err(Box::new(LostPolicy::Missing {
+                    policy: policy.key.clone(),
+                    target: target.clone(),
+                }));
+            };
+            new_names.swap_remove(index);
+        }
+        Ok(())
     }
 
     /// Fails if a route or gateway is created without a restriction that any host's files have deleted with or after it.
     ///
     /// Admission cannot see this, because no request was served in between.
-    fn check_protection(
+    fn check_returning_targets(
         &self,
         view: &View,
         documents: &[&ParsedResource],
@@ -208,37 +252,39 @@ impl FileChanges {
             }
             let of_route = deletions.iter().filter(|(key, _)| *key == created);
             let deleted_at = of_route.filter_map(|(_, route)| route.revision).max();
-            let mut former = BTreeSet::new();
+            let mut former = BTreeMap::new();
             for (key, policy) in deletions {
-                let is_later = policy.revision.is_none() || policy.revision >= deleted_at;
-                if is_later && policy.targets.contains(created) {
-                    former.insert(*key);
+                // A returning route may also get the requests of a protected one that is still missing.
+                let may_have_protected = match deleted_at {
+                    Some(_) => policy.revision >= deleted_at && !policy.targets.is_empty(),
+                    None => policy.targets.contains(created),
+                };
+                if may_have_protected {
+                    former.insert(*key, *policy);
                 }
             }
-            let mut new_kinds = Vec::new();
-            for document in documents {
-                let key = &document.key;
-                if !former.is_empty()
-                    && self.changed.contains(key)
-                    && !former.contains(key)
-                    && targets(&to_resource(document)).contains(created)
-                {
-                    new_kinds.push(&key.kind);
-                }
-            }
-            for policy in former {
-                let is_kept = view.get(policy).is_some() && !self.removed.contains(policy);
-                if is_kept || self.changed.contains(policy) {
+            let mut successors = documents.to_vec();
+            successors.retain(|document| !former.contains_key(&document.key));
+            for (key, policy) in former {
+                if view.get(key).is_some() || self.changed.contains(key) {
                     continue;
                 }
                 // It may have been renamed, but a new policy stands for only one.
-                let Some(index) = new_kinds.iter().position(|kind| **kind == policy.kind) else {
+                let successor = successors.iter().position(|new| {
+                    let since = view.get(&new.key).map(|stored| stored.created.revision.0);
+                    let is_newer = self.changed.contains(&new.key) || since >= policy.revision;
+                    new.key.kind == key.kind && is_newer && {
+                        let protected = targets(&to_resource(new));
+                        protected.contains(created) || protected == policy.targets
+                    }
+                });
+                let Some(index) = successor else {
                     return Err(Box::new(LostPolicy::Deleted {
                         returning: created.clone(),
-                        policy: policy.clone(),
+                        policy: key.clone(),
                     }));
                 };
-                new_kinds.swap_remove(index);
+                successors.swap_remove(index);
             }
         }
         Ok(())
@@ -257,12 +303,13 @@ impl FileChanges {
         };
         for document in documents {
             let policy = &document.key;
-            if !RESTRICTION_KINDS.contains(&policy.kind.as_str()) || self.changed.contains(policy) {
+            let given = to_resource(document);
+            if self.changed.contains(policy) || !restricts(&given) {
                 continue;
             }
             let stored = view.get(policy).map(|stored| edge::targets(stored));
             let stored = stored.unwrap_or_default();
-            for target in edge::targets(&to_resource(document)) {
+            for target in edge::targets(&given) {
                 if stored.iter().any(|stored| covers(stored, &target)) {
                     continue;
                 }
@@ -313,9 +360,15 @@ fn is_written_after(view: &View, key: &ResourceKey, revision: Option<u64>) -> bo
     false
 }
 
+/// Returns whether a resource is a policy with more than settings.
+fn restricts(resource: &Resource) -> bool {
+    RESTRICTION_KINDS.contains(&resource.key.kind.as_str())
+        && PolicyFields::of(resource).role() > FieldRole::Setting
+}
+
 /// Returns what a restriction protects, and nothing for another resource.
 fn targets(resource: &Resource) -> Vec<ResourceKey> {
-    if !RESTRICTION_KINDS.contains(&resource.key.kind.as_str()) {
+    if !restricts(resource) {
         return Vec::new();
     }
     let all = edge::targets(resource).into_iter();

@@ -10,7 +10,7 @@ use torii_store::{Change, KeyPrecondition, Op};
 
 use crate::fixture::{Fixture, TestResponse, empty_resource, request};
 
-const PATH: &str = "/torii/resources";
+pub(crate) const PATH: &str = "/torii/resources";
 
 async fn apply(fixture: &Fixture, yaml: &str) -> TestResponse {
     apply_with(fixture, "", yaml).await

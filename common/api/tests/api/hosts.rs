@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use torii_api::{AdmissionHooks, PlannedWrite, Problem};
 use torii_store::{Change, View};
 
-use crate::batch::apply_with;
-use crate::fixture::Fixture;
+use crate::batch::{PATH, apply_with};
+use crate::fixture::{Fixture, request};
 
 struct OneHost;
 
@@ -204,11 +204,17 @@ async fn route_does_not_return_to_files_without_its_policy() {
         ("one&overwrite=true", "shop", 200),
         ("one", "", 200),
         ("one", "shop", 200),
-        // Another route is not held up, and the policy may have a new name.
+        // Another route would get the requests of the protected one, but a new one is not held up.
         ("one", "shop office cart", 200),
         ("one", "", 200),
-        ("one", "cart", 200),
+        ("one", "cart", 409),
+        ("one", "blog", 200),
+        // The policy may have a new name.
         ("one", "shop renamed", 200),
+        ("one", "shop office cart", 200),
+        ("one", "shop office", 200),
+        ("one", "shop renamed", 200),
+        ("one", "shop renamed cart", 200),
         ("one", "shop office", 200),
         ("one", "shop office night", 200),
         ("one", "", 200),
@@ -230,7 +236,7 @@ async fn route_does_not_return_to_files_without_its_policy() {
         let mut documents = vec![gateway.clone()];
         for file in files.split_whitespace() {
             documents.push(match file {
-                "shop" | "cart" => object("HTTPRoute", file, "", &spec),
+                "shop" | "cart" | "blog" => object("HTTPRoute", file, "", &spec),
                 "edited" => object("HTTPRoute", "shop", "", &spec).replace(":80", ":81"),
                 _ => policy(file),
             });
@@ -268,21 +274,77 @@ async fn route_is_not_written_without_a_policy_that_its_files_give_it() {
         apply_with(&fixture, "", "{type: Mesh, name: default}").await;
         let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(80)});
         let gateway = object("Gateway", "edge", "", &spec);
-        let (wide, narrow) = (policy(json!([cart, target])), policy(json!([cart])));
-        for (host, shop, cart, office, status) in [
-            ("one", Some(80), 80, &wide, 200),
-            ("two", Some(80), 80, &wide, 200),
-            ("one", None, 80, &narrow, 200),
-            ("two", Some(81), 80, &wide, 409),
-            ("two", Some(80), 81, &wide, status_of_cart),
-            ("two&overwrite=true", Some(81), 81, &wide, 200),
-        ] {
-            let mut documents = vec![gateway.clone(), route("cart", cart), office.clone()];
+        let office = policy(json!([cart, target]));
+        let send = async |host, shop: Option<u16>, cart, office: &str| {
+            let mut documents = vec![gateway.clone(), route("cart", cart), office.to_owned()];
             documents.extend(shop.map(|port| route("shop", port)));
+            let path = format!("{PATH}?owner=files&prune=true&host={host}");
+            let headers = [
+                ("content-type", "application/yaml"),
+                ("torii-confirm", "office.default"),
+            ];
+            let body = documents.join("\n---\n");
+            fixture
+                .send(request("PUT", &path, Some(&body), &headers))
+                .await
+        };
+        let narrow = policy(json!([cart]));
+        for (host, shop, cart, office, status) in [
+            ("one", Some(80), 80, &office, 200),
+            ("two", Some(80), 80, &office, 200),
+            ("one", None, 80, &narrow, 200),
+            ("two", Some(81), 80, &office, 409),
+            ("two", Some(80), 81, &office, status_of_cart),
+            ("two&overwrite=true", Some(81), 81, &office, 200),
+        ] {
+            let response = send(host, shop, cart, office).await;
+            let text = response.text();
+            assert_eq!(response.status, status, "{target} {host} {shop:?}: {text}");
+            assert!(status == 200 || text.contains("AuthorizationPolicy office"));
+        }
+    }
+}
+
+/// Nothing is served while a route or its Gateway is missing, so admission sees no loss of protection.
+#[tokio::test]
+async fn files_delete_a_policy_only_with_its_targets() {
+    let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(80)});
+    let gateway = object("Gateway", "edge", "", &spec);
+    let spec = json!({"parentRefs": [{"name": "edge"}], "rules": [{"backendRefs": [{"name": "shop", "port": 80}]}]});
+    let route = object("HTTPRoute", "shop", "", &spec);
+    let policy = |kind: &str, name: &str, spec: Value| {
+        json!({"apiVersion": "torii.io/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec}).to_string()
+    };
+    let targets = json!([{"kind": "Gateway", "name": "edge"}]);
+    let spec = json!({"targetRefs": targets, "accessLog": {}});
+    let log = policy("ClientTrafficPolicy", "log", spec);
+    for (kind, target) in [("Gateway", "edge"), ("HTTPRoute", "shop")] {
+        let fixture = Fixture::global().await;
+        apply_with(&fixture, "", "{type: Mesh, name: default}").await;
+        for (host, files, status) in [
+            ("one", "edge shop office log", 200),
+            // It restricts nothing.
+            ("one", "edge shop office", 200),
+            ("one", target, 409),
+            ("one", "edge shop renamed", 200),
+            ("one", "edge shop office night", 200),
+            ("one", &format!("{target} renamed"), 409),
+            ("one&overwrite=true", target, 200),
+        ] {
+            let mut documents = Vec::new();
+            for file in files.split_whitespace() {
+                let spec = json!({"targetRefs": [{"kind": kind, "name": target}], "sourceIPs": {"allow": ["192.0.2.1"]}});
+                documents.push(match file {
+                    "edge" => gateway.clone(),
+                    "shop" => route.clone(),
+                    "log" => log.clone(),
+                    _ => policy("AuthorizationPolicy", file, spec),
+                });
+            }
             let query = format!("?owner=files&prune=true&host={host}");
             let response = apply_with(&fixture, &query, &documents.join("\n---\n")).await;
             let text = response.text();
-            assert_eq!(response.status, status, "{target} {host} {shop:?}: {text}");
+            assert_eq!(response.status, status, "{kind} {files}: {text}");
             assert!(status == 200 || text.contains("AuthorizationPolicy office"));
         }
     }
