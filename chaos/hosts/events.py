@@ -86,8 +86,14 @@ def wipe(hosts, host):
     host.wipe()
     hosts.apply(other(hosts, host), "api-b")
     host.power_on()
-    cause = wait_until(lambda: not (errors := hosts.errors(host)) or "torii host invite" in errors and errors, SECONDS, 1)
-    if cause is not True:
+    # The advice also appears while the host tries the first address of its invitation, which may be its own.
+    patience = time.monotonic() + 20
+
+    def is_settled():
+        errors = hosts.errors(host)
+        return not errors or "torii host invite" in errors and time.monotonic() > patience and errors
+
+    if wait_until(is_settled, SECONDS, 1) is not True:
         hosts.hosts.remove(host)
         hosts.add(host)
 
