@@ -9,8 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use torii_protection::{PARENT_KINDS, RESTRICTION_KINDS, ROUTE_KINDS};
+use torii_protection::{PARENT_KINDS, ROUTE_KINDS, is_restricting};
 use torii_resource::edge::{EdgeTarget, FieldRole, PolicyFields};
+use torii_resource::gateway_api::EDGE_KINDS;
 use torii_resource::labels::Labels;
 use torii_resource::{ParsedResource, Resource, ResourceKey, Stamp, edge};
 use torii_store::{Change, KeyPrecondition, Op, View};
@@ -27,9 +28,6 @@ struct Document {
     /// The revision that wrote it, or 0 if none is known. `None` stands for that of the record itself.
     revision: Option<u64>,
     state: State,
-    /// What it has protected, if it is a restriction that the files have deleted.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    targets: Vec<ResourceKey>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,27 +49,14 @@ pub(crate) struct Permits {
     pub(crate) prune: bool,
 }
 
-/// A route or gateway would be without a restriction that the files give it, or gave it.
+/// The files could open protected requests, although nobody has confirmed that.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LostPolicy {
-    /// The restriction has disappeared from the files, and its target stays.
+pub(crate) enum LostProtection {
+    /// The document of a restriction, or of what one protects, has disappeared.
     #[error(
-        "{policy} is no longer in the files, but still protects {target}. Nothing was stored. Restore its document. If another policy replaces it, run `torii host apply-files`. To remove the restriction, run `torii delete {} {}`",
-        policy.kind.as_str().to_lowercase(),
-        policy.name
+        "{0} is no longer in the files, and deleting it could open protected requests. Nothing was stored. Restore its document, or confirm the deletion with `torii host apply-files`"
     )]
-    Missing {
-        policy: ResourceKey,
-        target: ResourceKey,
-    },
-    /// Files have deleted the restriction with or after it.
-    #[error(
-        "{returning} is in the files again, but {policy}, which may have protected its requests, was deleted. Restore that policy's file if it is missing. Otherwise run `torii host apply-files` to write the files as they are"
-    )]
-    Deleted {
-        returning: ResourceKey,
-        policy: ResourceKey,
-    },
+    Missing(ResourceKey),
     /// The restriction is unchanged in the files, and so is not written.
     #[error(
         "{changed} is not written, because {policy} protects {target} in the files, but not in the store, which has a newer write. Make the same change in the policy's file, or run `torii host apply-files` to overwrite it"
@@ -104,7 +89,7 @@ impl FileChanges {
         host: &str,
         documents: &[&ParsedResource],
         Permits { overwrite, prune }: Permits,
-    ) -> Result<Self, Box<LostPolicy>> {
+    ) -> Result<Self, Box<LostProtection>> {
         let key = record_key(host);
         let stored = view.get(&key);
         let before = stored.map(|record| decode(record)).unwrap_or_default();
@@ -146,7 +131,6 @@ impl FileChanges {
                     hash,
                     revision,
                     state: State::Held,
-                    targets: Vec::new(),
                 },
             );
         }
@@ -173,7 +157,6 @@ impl FileChanges {
                 if prune && (overwrite || !has_newer_write) {
                     removed.insert(key.clone());
                     (document.state, document.revision) = (State::Deleted, None);
-                    document.targets = resource.map(|stored| targets(stored)).unwrap_or_default();
                 } else if resource.is_none() {
                     (document.state, document.revision) = (State::GivenUp, None);
                 } else if of_others(key).any(|other| other.state == State::Held) {
@@ -191,100 +174,30 @@ impl FileChanges {
             record: (stored.is_none() || now != before).then(|| save(key, &now)),
         };
         if !overwrite {
-            changes.check_removed_policies(view, documents)?;
+            changes.check_removed(view)?;
             changes.check_unchanged_policies(view, documents)?;
-            let mut deletions = Vec::new();
-            for record in others.iter().chain([&before]) {
-                let all = record.iter();
-                deletions.extend(all.filter(|(_, document)| document.state == State::Deleted));
-            }
-            changes.check_returning_targets(view, documents, &deletions)?;
         }
         Ok(changes)
     }
 
-    /// Fails if a restriction is deleted while one of its targets stays, unless it only gets a new name.
+    /// Fails if a restriction is deleted, or a route or gateway that has one.
     ///
-    /// Admission would allow that while the target serves nothing, as when its Gateway or its routes are missing too.
-    fn check_removed_policies(
-        &self,
-        view: &View,
-        documents: &[&ParsedResource],
-    ) -> Result<(), Box<LostPolicy>> {
-        let mut new_names = documents.to_vec();
-        new_names.retain(|new| self.changed.contains(&new.key) && view.get(&new.key).is_none());
-        let stays = |key: &&ResourceKey| {
-            self.changed.contains(key) || view.get(key).is_some() && !self.removed.contains(key)
-        };
-        for policy in self.removed.iter().filter_map(|key| view.get(key)) {
-            let protected = targets(policy);
-            let Some(target) = protected.iter().find(stays) else {
-                continue;
-            };
-            let renamed = new_names.iter().position(|new| {
-                new.key.kind == policy.key.kind
-                    && new.spec == policy.spec
-                    && targets(&to_resource(new)) == protected
-            });
-            let Some(index) = renamed else {
-                return Err(Box::new(LostPolicy::Missing {
-                    policy: policy.key.clone(),
-                    target: target.clone(),
-                }));
-            };
-            new_names.swap_remove(index);
+    /// Admission sees only what is served before and after one write. While other files are missing too, it would allow
+    /// the deletion, and their return would then open the requests.
+    fn check_removed(&self, view: &View) -> Result<(), Box<LostProtection>> {
+        if self.removed.is_empty() {
+            return Ok(());
         }
-        Ok(())
-    }
-
-    /// Fails if a route or gateway is created without a restriction that any host's files have deleted with or after it.
-    ///
-    /// Admission cannot see this, because no request was served in between.
-    fn check_returning_targets(
-        &self,
-        view: &View,
-        documents: &[&ParsedResource],
-        deletions: &[(&ResourceKey, &Document)],
-    ) -> Result<(), Box<LostPolicy>> {
-        for created in &self.changed {
-            if !is_route_or_parent(created) || view.get(created).is_some() {
-                continue;
+        let mut protected = BTreeSet::new();
+        for kind in EDGE_KINDS {
+            for policy in view.list(kind).filter(|policy| restricts(policy)) {
+                protected.insert(policy.key.clone());
+                protected.extend(edge::targets(policy).into_iter().map(|target| target.key));
             }
-            let of_route = deletions.iter().filter(|(key, _)| *key == created);
-            let deleted_at = of_route.filter_map(|(_, route)| route.revision).max();
-            let mut former = BTreeMap::new();
-            for (key, policy) in deletions {
-                // A returning route may also get the requests of a protected one that is still missing.
-                let may_have_protected = match deleted_at {
-                    Some(_) => policy.revision >= deleted_at && !policy.targets.is_empty(),
-                    None => policy.targets.contains(created),
-                };
-                if may_have_protected {
-                    former.insert(*key, *policy);
-                }
-            }
-            let mut successors = documents.to_vec();
-            successors.retain(|document| !former.contains_key(&document.key));
-            for (key, policy) in former {
-                if view.get(key).is_some() || self.changed.contains(key) {
-                    continue;
-                }
-                // It may have been renamed, but a new policy stands for only one.
-                let successor = successors.iter().position(|new| {
-                    let since = view.get(&new.key).map(|stored| stored.created.revision.0);
-                    let is_newer = self.changed.contains(&new.key) || since >= policy.revision;
-                    new.key.kind == key.kind && is_newer && {
-                        let protected = targets(&to_resource(new));
-                        protected.contains(created) || protected == policy.targets
-                    }
-                });
-                let Some(index) = successor else {
-                    return Err(Box::new(LostPolicy::Deleted {
-                        returning: created.clone(),
-                        policy: key.clone(),
-                    }));
-                };
-                successors.swap_remove(index);
+        }
+        for resource in self.removed.iter().filter_map(|key| view.get(key)) {
+            if protected.contains(&resource.key) || has_own_restriction(resource) {
+                return Err(Box::new(LostProtection::Missing(resource.key.clone())));
             }
         }
         Ok(())
@@ -297,7 +210,7 @@ impl FileChanges {
         &self,
         view: &View,
         documents: &[&ParsedResource],
-    ) -> Result<(), Box<LostPolicy>> {
+    ) -> Result<(), Box<LostProtection>> {
         let Some(any_changed) = self.changed.iter().find(|key| is_route_or_parent(key)) else {
             return Ok(());
         };
@@ -324,7 +237,7 @@ impl FileChanges {
                 } else {
                     continue;
                 };
-                return Err(Box::new(LostPolicy::NotStored {
+                return Err(Box::new(LostProtection::NotStored {
                     changed: changed.clone(),
                     policy: policy.clone(),
                     target,
@@ -360,19 +273,19 @@ fn is_written_after(view: &View, key: &ResourceKey, revision: Option<u64>) -> bo
     false
 }
 
-/// Returns whether a resource is a policy with more than settings.
+/// Returns whether a resource is an edge policy with more than settings.
 fn restricts(resource: &Resource) -> bool {
-    RESTRICTION_KINDS.contains(&resource.key.kind.as_str())
+    edge::is_restriction(resource.key.kind.as_str())
         && PolicyFields::of(resource).role() > FieldRole::Setting
 }
 
-/// Returns what a restriction protects, and nothing for another resource.
-fn targets(resource: &Resource) -> Vec<ResourceKey> {
-    if !restricts(resource) {
-        return Vec::new();
+/// Returns whether a route or gateway has a restriction in its spec, or names one in a filter.
+fn has_own_restriction(resource: &Resource) -> bool {
+    if !is_route_or_parent(&resource.key) {
+        return false;
     }
-    let all = edge::targets(resource).into_iter();
-    all.map(|target| target.key).collect()
+    let mut named = edge::filter_references(resource).into_iter();
+    is_restricting(resource) || named.any(|policy| edge::is_restriction(policy.kind.as_str()))
 }
 
 fn to_resource(document: &ParsedResource) -> Resource {

@@ -180,75 +180,6 @@ async fn files_write_only_what_has_changed_in_them() {
     }
 }
 
-#[tokio::test]
-async fn route_does_not_return_to_files_without_its_policy() {
-    let fixture = Fixture::global().await;
-    apply_with(&fixture, "", "{type: Mesh, name: default}").await;
-    let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(80)});
-    let gateway = object("Gateway", "edge", "", &spec);
-    let spec = json!({"parentRefs": [{"name": "edge"}], "rules": [{"backendRefs": [{"name": "shop", "port": 80}]}]});
-    let policy = |name| {
-        let spec = json!({"targetRefs": [{"kind": "HTTPRoute", "name": "shop"}], "sourceIPs": {"allow": ["192.0.2.1"]}});
-        json!({"apiVersion": "torii.io/v1alpha1", "kind": "AuthorizationPolicy", "metadata": {"name": name}, "spec": spec}).to_string()
-    };
-    for (host, files, status) in [
-        ("one", "shop office", 200),
-        ("one", "", 200),
-        ("one", "shop", 409),
-        ("one", "shop office", 200),
-        // One file after the other.
-        ("one", "office", 200),
-        ("one", "shop", 409),
-        ("one", "", 200),
-        ("one", "shop", 409),
-        ("one&overwrite=true", "shop", 200),
-        ("one", "", 200),
-        ("one", "shop", 200),
-        // Another route would get the requests of the protected one, but a new one is not held up.
-        ("one", "shop office cart", 200),
-        ("one", "", 200),
-        ("one", "cart", 409),
-        ("one", "blog", 200),
-        // The policy may have a new name.
-        ("one", "shop renamed", 200),
-        ("one", "shop office cart", 200),
-        ("one", "shop office", 200),
-        ("one", "shop renamed", 200),
-        ("one", "shop renamed cart", 200),
-        ("one", "shop office", 200),
-        ("one", "shop office night", 200),
-        ("one", "", 200),
-        ("one", "shop renamed", 409),
-        ("one", "shop office night", 200),
-        ("one&overwrite=true", "", 200),
-        ("one&overwrite=true", "shop office", 200),
-        ("one", "", 200),
-        ("one", "shop office", 200),
-        // Another host has deleted the policy.
-        ("two", "shop office", 200),
-        ("one", "office", 200),
-        ("two", "", 200),
-        ("one", "shop office", 409),
-        ("one", "", 200),
-        ("one", "shop", 409),
-        ("two", "edited", 409),
-    ] {
-        let mut documents = vec![gateway.clone()];
-        for file in files.split_whitespace() {
-            documents.push(match file {
-                "shop" | "cart" | "blog" => object("HTTPRoute", file, "", &spec),
-                "edited" => object("HTTPRoute", "shop", "", &spec).replace(":80", ":81"),
-                _ => policy(file),
-            });
-        }
-        let query = format!("?owner=files&prune=true&host={host}");
-        let response = apply_with(&fixture, &query, &documents.join("\n---\n")).await;
-        let text = response.text();
-        assert_eq!(response.status, status, "{host} {files}: {text}");
-        assert!(status == 200 || text.contains("AuthorizationPolicy office"));
-    }
-}
-
 /// Another host has taken a target from a policy that both have in their files.
 #[tokio::test]
 async fn route_is_not_written_without_a_policy_that_its_files_give_it() {
@@ -292,7 +223,7 @@ async fn route_is_not_written_without_a_policy_that_its_files_give_it() {
         for (host, shop, cart, office, status) in [
             ("one", Some(80), 80, &office, 200),
             ("two", Some(80), 80, &office, 200),
-            ("one", None, 80, &narrow, 200),
+            ("one&overwrite=true", None, 80, &narrow, 200),
             ("two", Some(81), 80, &office, 409),
             ("two", Some(80), 81, &office, status_of_cart),
             ("two&overwrite=true", Some(81), 81, &office, 200),
@@ -307,45 +238,79 @@ async fn route_is_not_written_without_a_policy_that_its_files_give_it() {
 
 /// Nothing is served while a route or its Gateway is missing, so admission sees no loss of protection.
 #[tokio::test]
-async fn files_delete_a_policy_only_with_its_targets() {
-    let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(80)});
-    let gateway = object("Gateway", "edge", "", &spec);
-    let spec = json!({"parentRefs": [{"name": "edge"}], "rules": [{"backendRefs": [{"name": "shop", "port": 80}]}]});
-    let route = object("HTTPRoute", "shop", "", &spec);
-    let policy = |kind: &str, name: &str, spec: Value| {
-        json!({"apiVersion": "torii.io/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec}).to_string()
+async fn files_delete_nothing_that_protects_requests() {
+    let route = |name, filters: Value| {
+        let rule = json!({
+            "matches": [{"path": {"value": format!("/{name}")}}],
+            "filters": filters,
+            "backendRefs": [{"name": name, "port": 80}],
+        });
+        let spec = json!({"parentRefs": [{"name": "edge"}], "rules": [rule]});
+        (name, object("HTTPRoute", name, "", &spec))
     };
-    let targets = json!([{"kind": "Gateway", "name": "edge"}]);
-    let spec = json!({"targetRefs": targets, "accessLog": {}});
-    let log = policy("ClientTrafficPolicy", "log", spec);
-    for (kind, target) in [("Gateway", "edge"), ("HTTPRoute", "shop")] {
-        let fixture = Fixture::global().await;
-        apply_with(&fixture, "", "{type: Mesh, name: default}").await;
-        for (host, files, status) in [
-            ("one", "edge shop office log", 200),
-            // It restricts nothing.
-            ("one", "edge shop office", 200),
-            ("one", target, 409),
-            ("one", "edge shop renamed", 200),
-            ("one", "edge shop office night", 200),
-            ("one", &format!("{target} renamed"), 409),
-            ("one&overwrite=true", target, 200),
-        ] {
-            let mut documents = Vec::new();
-            for file in files.split_whitespace() {
-                let spec = json!({"targetRefs": [{"kind": kind, "name": target}], "sourceIPs": {"allow": ["192.0.2.1"]}});
-                documents.push(match file {
-                    "edge" => gateway.clone(),
-                    "shop" => route.clone(),
-                    "log" => log.clone(),
-                    _ => policy("AuthorizationPolicy", file, spec),
-                });
-            }
-            let query = format!("?owner=files&prune=true&host={host}");
-            let response = apply_with(&fixture, &query, &documents.join("\n---\n")).await;
-            let text = response.text();
-            assert_eq!(response.status, status, "{kind} {files}: {text}");
-            assert!(status == 200 || text.contains("AuthorizationPolicy office"));
+    let policy = |kind, name, target: Option<(&str, &str)>, mut spec: Value| {
+        if let Some((kind, name)) = target {
+            spec["targetRefs"] = json!([{"kind": kind, "name": name}]);
         }
+        let document = json!({"apiVersion": "torii.io/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec});
+        (name, document.to_string())
+    };
+    let gateway = |name, port| {
+        let spec = json!({"gatewayClassName": "torii-global", "listeners": listeners(port)});
+        (name, object("Gateway", name, "", &spec))
+    };
+    let office = |name, target| {
+        let spec = json!({"sourceIPs": {"allow": ["192.0.2.1"]}});
+        policy("AuthorizationPolicy", name, target, spec)
+    };
+    let reference = json!({"group": "torii.io", "kind": "AuthorizationPolicy", "name": "filter"});
+    let check = json!({"protocol": "HTTP", "backendRef": {"name": "auth", "port": 80}, "http": {}});
+    let (edge, closed) = (("Gateway", "edge"), ("HTTPRoute", "closed"));
+    let log = json!({"accessLog": {}});
+    let response = json!({"directResponse": {"statusCode": 403}});
+    let files = [
+        gateway("edge", 80),
+        policy("ClientTrafficPolicy", "log", Some(edge), log),
+        route("open", json!([])),
+        route("shop", json!([])),
+        office("of-shop", Some(("HTTPRoute", "shop"))),
+        gateway("inner", 81),
+        office("of-inner", Some(("Gateway", "inner"))),
+        route(
+            "cart",
+            json!([{"type": "ExtensionRef", "extensionRef": reference}]),
+        ),
+        office("filter", None),
+        route(
+            "checked",
+            json!([{"type": "ExternalAuth", "externalAuth": check}]),
+        ),
+        route("closed", json!([])),
+        policy("HTTPRouteFilter", "denial", Some(closed), response),
+    ];
+    let fixture = Fixture::global().await;
+    apply_with(&fixture, "", "{type: Mesh, name: default}").await;
+    let send = async |query: &str, missing: &[&str]| {
+        let mut documents = Vec::new();
+        for (name, document) in &files {
+            if !missing.contains(name) {
+                documents.push(document.as_str());
+            }
+        }
+        let query = format!("?owner=files&prune=true&host=one{query}");
+        apply_with(&fixture, &query, &documents.join("\n---\n")).await
+    };
+    for (name, _) in &files {
+        let response = send("", &[]).await;
+        assert_eq!(response.status, 200, "{name}: {}", response.text());
+        let response = send("", &["edge", name]).await;
+        let text = response.text();
+        let is_refused = text.contains(&format!("{name}.default is no longer in the files"));
+        let protects = !["edge", "log", "open"].contains(name);
+        assert_eq!(is_refused, protects, "{name}: {text}");
+    }
+    for (query, status) in [("", 409), ("&overwrite=true", 200), ("", 200)] {
+        let response = send(query, &["shop", "of-shop"]).await;
+        assert_eq!(response.status, status, "{}", response.text());
     }
 }
