@@ -283,6 +283,8 @@ def missing_policy(hosts, host):
         hosts.author.write(f"{FILES}/admin.yaml", ADMIN_ROUTE)
     hosts.serves(host)
     hosts.author.write(f"{FILES}/admin.yaml", f"{ADMIN_ROUTE}---\n{ADMIN_POLICY}")
+    # A script confirms a save at once, while the host is still noticing it.
+    hosts.author.shell(f"echo | sudo tee --append {FILES}/admin.yaml && {guide(3, 1)}")
 
 
 @event

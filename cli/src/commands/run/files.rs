@@ -67,6 +67,7 @@ pub(super) async fn follow(source: Option<&Source>, host: &Host, terminal: Termi
         terminal,
         certificates: LocalCertificates::new(host),
         skipped: RefCell::default(),
+        request: RefCell::default(),
     };
     let mut is_start = true;
     loop {
@@ -102,6 +103,8 @@ struct Files<'a> {
     certificates: LocalCertificates<'a>,
     /// The warnings about skipped files, which are printed only when they are new.
     skipped: RefCell<BTreeSet<String>>,
+    /// The waiting client of `torii host apply-files`. It outlasts a write that a saved file interrupts.
+    request: RefCell<Option<Responder>>,
 }
 
 impl Files<'_> {
@@ -109,10 +112,10 @@ impl Files<'_> {
     async fn keep_applied(&self, applied: oneshot::Sender<Part>) -> ! {
         let host = self.host;
         let mut applied = Some(applied);
-        let mut request: Option<Responder> = None;
         let mut reported = None;
         loop {
-            let result = Box::pin(self.apply(request.is_some())).await;
+            let overwrite = self.request.borrow().is_some();
+            let result = Box::pin(self.apply(overwrite)).await;
             let problem = match &result {
                 Ok(written) => self.difference(written),
                 Err(failure) => Some(self.describe(failure)),
@@ -129,7 +132,7 @@ impl Files<'_> {
                 reported.clone_from(&problem);
             }
             host.report_files(problem.clone());
-            if let Some(request) = request {
+            if let Some(request) = self.request.take() {
                 request.reply(problem.clone().map_or(Ok(()), Err));
             }
             match &result {
@@ -156,11 +159,11 @@ impl Files<'_> {
             } else {
                 RENEWAL_INTERVAL
             };
-            request = tokio::select! {
-                () = store_changed => None,
-                () = tokio::time::sleep(delay) => None,
-                request = host.next_apply_request() => Some(request),
-            };
+            tokio::select! {
+                () = store_changed => {}
+                () = tokio::time::sleep(delay) => {}
+                request = host.next_apply_request() => *self.request.borrow_mut() = Some(request),
+            }
         }
     }
 
