@@ -18,6 +18,8 @@ use torii_store::{Change, KeyPrecondition, Op, View};
 
 /// Kind of the records. It is not in the registry.
 const RECORD_KIND: &str = "HostFiles";
+/// Kinds through which routes attach. Without one, the requests of its routes may go to a broader route.
+const ATTACHING_KINDS: [&str; 2] = ["KubernetesNamespace", "ListenerSet"];
 /// Number of revisions for which a deleted document is remembered, so that a record cannot grow forever.
 const DELETION_MEMORY: u64 = 1_000_000;
 
@@ -180,7 +182,7 @@ impl FileChanges {
         Ok(changes)
     }
 
-    /// Fails if a restriction is deleted, or a route or gateway that has one.
+    /// Fails if a restriction is deleted, a route or gateway that has one, or what may attach such a route.
     ///
     /// Admission sees only what is served before and after one write. While other files are missing too, it would allow
     /// the deletion, and their return would then open the requests.
@@ -196,7 +198,8 @@ impl FileChanges {
             }
         }
         for resource in self.removed.iter().filter_map(|key| view.get(key)) {
-            if protected.contains(&resource.key) || has_own_restriction(resource) {
+            let attaches = ATTACHING_KINDS.contains(&resource.key.kind.as_str());
+            if attaches || protected.contains(&resource.key) || has_own_restriction(resource) {
                 return Err(Box::new(LostProtection::Missing(resource.key.clone())));
             }
         }

@@ -268,7 +268,11 @@ async fn files_delete_nothing_that_protects_requests() {
     let (edge, closed) = (("Gateway", "edge"), ("HTTPRoute", "closed"));
     let log = json!({"accessLog": {}});
     let response = json!({"directResponse": {"statusCode": 403}});
+    let set = json!({"parentRef": {"name": "edge"}, "listeners": listeners(82)});
+    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team"}});
     let files = [
+        ("more", object("ListenerSet", "more", "", &set)),
+        ("team", namespace.to_string()),
         gateway("edge", 80),
         policy("ClientTrafficPolicy", "log", Some(edge), log),
         route("open", json!([])),
@@ -305,7 +309,7 @@ async fn files_delete_nothing_that_protects_requests() {
         assert_eq!(response.status, 200, "{name}: {}", response.text());
         let response = send("", &["edge", name]).await;
         let text = response.text();
-        let is_refused = text.contains(&format!("{name}.default is no longer in the files"));
+        let is_refused = text.contains(name) && text.contains("is no longer in the files, and");
         let protects = !["edge", "log", "open"].contains(name);
         assert_eq!(is_refused, protects, "{name}: {text}");
     }
