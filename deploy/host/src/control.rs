@@ -18,6 +18,8 @@ use crate::{DataDir, HostError, Invitation};
 
 /// Time in which a client sends its request, which can hold a backup.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time between two checks whether a client still waits for its answer.
+const CLIENT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What a command asks of the supervisor. Unless it says otherwise, the answer is `()`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -60,6 +62,15 @@ pub struct HostStatus {
 pub struct Responder(pub(crate) Option<UnixStream>);
 
 impl Responder {
+    /// Waits until the client has gone. Returns at once if it already has.
+    pub async fn closed(&self) {
+        // The request ended with the stream, so only a write can tell. An empty one sends nothing.
+        let fails = |stream| rustix::io::write(stream, &[]).is_err();
+        while !self.0.as_ref().is_some_and(fails) {
+            tokio::time::sleep(CLIENT_CHECK_INTERVAL).await;
+        }
+    }
+
     /// Sends the result, unless the client has gone.
     pub fn reply(self, result: Result<impl Serialize, impl ToString>) {
         let result = result.map_err(|error| error.to_string());
@@ -150,5 +161,25 @@ async fn receive(mut stream: UnixStream, requests: mpsc::Sender<(Request, Respon
         Err(_) => responder.reply(Err::<(), _>(
             "the running `torii run` does not know this request: reload it first",
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn is_closed(responder: &Responder) -> bool {
+        let closed = tokio::time::timeout(Duration::ZERO, responder.closed());
+        closed.await.is_ok()
+    }
+
+    #[tokio::test]
+    async fn client_has_not_gone_when_its_request_ends() {
+        let (mut client, server) = UnixStream::pair().unwrap();
+        let responder = Responder(Some(server));
+        client.shutdown().await.unwrap();
+        assert!(!is_closed(&responder).await);
+        drop(client);
+        assert!(is_closed(&responder).await);
     }
 }

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use torii_api_types::status::ProblemCode;
 use torii_client::{BatchResponse, ClientError, RestClient};
 use torii_host::Host;
@@ -67,7 +67,7 @@ pub(super) async fn follow(source: Option<&Source>, host: &Host, terminal: Termi
         terminal,
         certificates: LocalCertificates::new(host),
         skipped: RefCell::default(),
-        request: RefCell::default(),
+        is_overwriting: watch::Sender::default(),
     };
     let mut is_start = true;
     loop {
@@ -82,10 +82,15 @@ pub(super) async fn follow(source: Option<&Source>, host: &Host, terminal: Termi
             host.set_started();
             std::future::pending::<!>().await
         };
+        let saved = async {
+            watcher.changed().await;
+            let mut is_overwriting = files.is_overwriting.subscribe();
+            drop(is_overwriting.wait_for(|is_set| !is_set).await);
+        };
         tokio::select! {
             never = Box::pin(files.keep_applied(applied)) => never,
             never = Box::pin(announce) => never,
-            () = watcher.changed() => is_start = false,
+            () = saved => is_start = false,
         }
     }
 }
@@ -103,8 +108,8 @@ struct Files<'a> {
     certificates: LocalCertificates<'a>,
     /// The warnings about skipped files, which are printed only when they are new.
     skipped: RefCell<BTreeSet<String>>,
-    /// The waiting client of `torii host apply-files`. It outlasts a write that a saved file interrupts.
-    request: RefCell<Option<Responder>>,
+    /// Set during a write for `torii host apply-files`. That confirms the files as they were, so no save restarts it.
+    is_overwriting: watch::Sender<bool>,
 }
 
 impl Files<'_> {
@@ -112,10 +117,17 @@ impl Files<'_> {
     async fn keep_applied(&self, applied: oneshot::Sender<Part>) -> ! {
         let host = self.host;
         let mut applied = Some(applied);
+        let mut request: Option<Responder> = None;
         let mut reported = None;
         loop {
-            let overwrite = self.request.borrow().is_some();
-            let result = Box::pin(self.apply(overwrite)).await;
+            let overwritten = match &request {
+                Some(request) => Box::pin(self.overwrite(request)).await,
+                None => None,
+            };
+            let result = match overwritten {
+                Some(result) => result,
+                None => Box::pin(self.apply(false)).await,
+            };
             let problem = match &result {
                 Ok(written) => self.difference(written),
                 Err(failure) => Some(self.describe(failure)),
@@ -132,7 +144,7 @@ impl Files<'_> {
                 reported.clone_from(&problem);
             }
             host.report_files(problem.clone());
-            if let Some(request) = self.request.take() {
+            if let Some(request) = request {
                 request.reply(problem.clone().map_or(Ok(()), Err));
             }
             match &result {
@@ -159,12 +171,24 @@ impl Files<'_> {
             } else {
                 RENEWAL_INTERVAL
             };
-            tokio::select! {
-                () = store_changed => {}
-                () = tokio::time::sleep(delay) => {}
-                request = host.next_apply_request() => *self.request.borrow_mut() = Some(request),
-            }
+            request = tokio::select! {
+                () = store_changed => None,
+                () = tokio::time::sleep(delay) => None,
+                request = host.next_apply_request() => Some(request),
+            };
         }
+    }
+
+    /// Writes all files. Returns `None` if the client leaves first, so that it overwrites no later write.
+    async fn overwrite(&self, request: &Responder) -> Option<Result<Written, Failure>> {
+        self.is_overwriting.send_replace(true);
+        let result = tokio::select! {
+            biased;
+            () = request.closed() => None,
+            result = self.apply(true) => Some(result),
+        };
+        self.is_overwriting.send_replace(false);
+        result
     }
 
     async fn apply(&self, overwrite: bool) -> Result<Written, Failure> {
