@@ -173,7 +173,7 @@ impl FileChanges {
             changed,
             removed,
             kept,
-            record: (stored.is_none() || now != before).then(|| save(key, &now)),
+            record: (stored.is_none() || now != before).then(|| save(view, key, &now)),
         };
         if !overwrite {
             changes.check_removed(view)?;
@@ -311,7 +311,7 @@ pub fn give_up(view: &View, host: &str) -> Option<Change> {
             document.state = State::GivenUp;
         }
     }
-    Some(save(key, &documents))
+    Some(save(view, key, &documents))
 }
 
 fn record_key(host: &str) -> ResourceKey {
@@ -329,14 +329,16 @@ fn decode(record: &Resource) -> Documents {
     documents
 }
 
-fn save(key: ResourceKey, documents: &Documents) -> Change {
+fn save(view: &View, key: ResourceKey, documents: &Documents) -> Change {
+    // The store skips an equal write, but the documents that are written with the record need its new revision.
+    let labels = [("after".to_owned(), view.revision().0.to_string())];
     // Serializing strings and numbers cannot fail.
     let spec = serde_json::to_vec(&Vec::from_iter(documents)).unwrap_or_default();
     Change {
         key,
         expect: KeyPrecondition::Any,
         op: Op::Put {
-            labels: [].into(),
+            labels: labels.into(),
             spec: spec.into(),
             created: None,
         },

@@ -127,6 +127,11 @@ async fn files_write_only_what_has_changed_in_them() {
         // A host's first version of another's document may be an old one.
         ("one", "a- b+ f-", "a- b- d+ f-", "b"),
         ("two", "d+ f+", "a- b- d+ f-", "f"),
+        // A second overwrite with the same files is their write too.
+        ("two&overwrite=true", "d+ f+", "a- b- d+ f+", ""),
+        ("api", "f-", "a- b- d+ f-", ""),
+        ("two&overwrite=true", "d+ f+", "a- b- d+ f+", ""),
+        ("two", "d+", "a- b- d+", ""),
     ] {
         let documents = files.split_whitespace().map(|word| {
             let (name, version) = word.split_at(1);
